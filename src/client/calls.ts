@@ -90,7 +90,7 @@ export class Calls {
     };
     this.pool = new EndpointPool({ ...pool, isOptional: false, mayChangeCluster: !pool.cluster.isRequired }, ports);
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
-    this.#failover = new Failover(this.pool, ports.clock, (node, map) => this.#leaders?.leave(node, map));
+    this.#failover = new Failover(this.pool, ports.clock, this.#leaders);
   }
 
   /**

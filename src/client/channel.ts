@@ -113,6 +113,8 @@ export class Channel {
   readonly #maxFrameBytes: number;
   #nextId = HELLO_ID + 1;
   #ending = false;
+  /** A caller has stopped waiting for a write, and the node has sent nothing since then. */
+  #hasAbandonedWrite = false;
   /** The server has said that it executed only the requests that it answered. */
   #drained = false;
   readonly #silence: SilenceWatch;
@@ -178,6 +180,12 @@ export class Channel {
     return (
       [...this.#calls.values()].filter((call) => call.prefersWaiting?.(this) !== true).length > this.#probeIds.size
     );
+  }
+
+  /** Whether a silent node may still execute a write that no other node would get. */
+  get hasUnrepeatedWrite(): boolean {
+    const isUnrepeatable = (call: Receiver): boolean => call.isQueuedWrite === true && call.isRepeatable === false;
+    return this.#hasAbandonedWrite || [...this.#calls.values()].some(isUnrepeatable);
   }
 
   /** Connects and says hello. */
@@ -328,6 +336,12 @@ export class Channel {
     if (this.#ending && !this.isAwaited) this.#stream.destroy();
   }
 
+  /** Like `forget`, for a call that ends without its response. */
+  abandon(id: number): void {
+    if (this.#calls.get(id)?.isQueuedWrite === true) this.#hasAbandonedWrite = true;
+    this.forget(id);
+  }
+
   /**
    * Takes no more calls, and closes when those under way are answered. Does not wait for the node
    * to close its side, because a node that hangs would keep the caller's process alive.
@@ -390,6 +404,7 @@ export class Channel {
 
   #receive(chunk: Uint8Array): void {
     this.#silence.heard();
+    this.#hasAbandonedWrite = false;
     this.onHeard?.();
     this.receivedBytes += chunk.length;
     const splitter = this.#splitter;

@@ -3,8 +3,8 @@
 //
 // The cluster map tells these cases apart. When calls stall, the client asks their node for its map. Unless that node
 // knows all leaders, the client asks a second node, the *witness*. It leaves the first node only if the witness knows
-// all leaders, and the first node does not, or the witness cannot reach the first node either. Moved calls are
-// retries, so a wrong verdict costs only time.
+// all leaders, and the first node does not, or the witness cannot reach the first node either. Only those calls move
+// that lose nothing by moving, so a wrong verdict costs only time.
 
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
@@ -29,10 +29,16 @@ const RETURN_MS = 5000;
 const MINOR_WITH_MAP = 2;
 const NOT_NEEDED = new Error('the connection is no longer needed');
 
+/** The connections that a client with routing has beside its pool. */
+interface Routes {
+  channelTo(node: ServerHello): Channel | null;
+  leave(node: ServerHello, map: MapAnswer): void;
+}
+
 export class Failover {
   readonly #pool: EndpointPool;
   readonly #clock: Clock;
-  readonly #onLeft: (node: ServerHello, map: MapAnswer) => void;
+  readonly #routes: Routes | null;
   /** The channels that are being examined. */
   readonly #examined = new WeakSet<Channel>();
   /** For each channel, the leaders that its node knew at the last stall. */
@@ -45,10 +51,10 @@ export class Failover {
   #nextSearchMs = 0;
   #return: Timer | null = null;
 
-  constructor(pool: EndpointPool, clock: Clock, onLeft: (node: ServerHello, map: MapAnswer) => void) {
+  constructor(pool: EndpointPool, clock: Clock, routes: Routes | null) {
     this.#pool = pool;
     this.#clock = clock;
-    this.#onLeft = onLeft;
+    this.#routes = routes;
   }
 
   examine(channel: Channel): void {
@@ -92,6 +98,7 @@ export class Failover {
       // A busy or distant node answers the request later.
       const isOverdue = this.#clock.monotonicMs() - beganMs > suspect.roundTripMs;
       if (own.map === null && (suspect.receivedBytes > receivedBytes || !isOverdue)) continue;
+      if (own.map === null && this.#hasUnrepeatedWrite(suspect.server)) continue;
       const witness = this.#witnessFor(suspect);
       if (witness === null) continue;
       if (other.channel !== witness) other = new MapRequest();
@@ -104,6 +111,16 @@ export class Failover {
         this.#connect(suspect);
     }
     this.#examined.delete(suspect);
+  }
+
+  /**
+   * Such a write would stay in the socket of a stalled node, and later overwrite the new writes that have moved. So the
+   * client leaves that node only after its silence (silence-watch.ts).
+   */
+  #hasUnrepeatedWrite(node: ServerHello): boolean {
+    return [this.#pool.current, this.#routes?.channelTo(node)].some(
+      (each) => each?.usable === true && each.server.nodeId === node.nodeId && each.hasUnrepeatedWrite,
+    );
   }
 
   /** The pool's own connection is the first choice, because it costs nothing. */
@@ -161,7 +178,7 @@ export class Failover {
       this.#pool.adopt(this.#spare!);
       this.#spare = null;
     }
-    this.#onLeft(suspect.server, map);
+    this.#routes?.leave(suspect.server, map);
     const cause = new Error(`${suspect.endpoint} has no contact with the leaders of its cluster`);
     for (const channel of new Set([suspect, (leavesPool && current) || suspect])) channel.evacuate(cause);
   }

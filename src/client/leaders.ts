@@ -2,7 +2,7 @@ import { xxHash32 } from '../base/hash.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { partitionOf, partitionOfRange } from '../base/placement.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { ServerHello } from './channel.js';
+import type { Channel, ServerHello } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import type { MapAnswer } from './failover.js';
 import { NodeRoute, type NodeName } from './node-route.js';
@@ -109,6 +109,11 @@ export class Leaders {
 
   #connectedLeader(): NodeRoute | undefined {
     return this.#partitions.find((each) => each?.leader.route.pool.ready && each.leader.route.own)?.leader.route;
+  }
+
+  /** The channel that carries the writes for this node, if there is one. */
+  channelTo({ nodeId }: ServerHello): Channel | null {
+    return [...this.#nodes.values()].find(({ route }) => route.name.nodeId === nodeId)?.route.pool.current ?? null;
   }
 
   /** Another node has reported with `map` that this node is frozen or cut off. */

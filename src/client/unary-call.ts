@@ -359,7 +359,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #abandon(channel: Channel, id: number): void {
     if (this.#request.isStoppable) channel.tell(encodeRequestFrame({ id, rangeStop: { rangeId: id } }));
-    channel.forget(id);
+    channel.abandon(id);
   }
 }
 

@@ -232,3 +232,33 @@ test('a filtered watch stays at a cut-off node while it reads its initial state,
   await cluster.scheduler.runFor(2000);
   assert.deepEqual([cluster.requests.length, cluster.lastNode], [2, 'n2']);
 });
+
+/** n1 freezes, and its peers notice that at once. A write stays there. Returns the time until n2 gets a call. */
+async function timeToLeaveFrozenN1(options: Partial<ClientOptions>, isAborted: boolean): Promise<number> {
+  const cluster = new ScriptedCluster(options);
+  await cluster.warmUp();
+  const { client, scheduler, clock } = cluster;
+  const frozenMs = clock.monotonicMs();
+  cluster.hanging.add('n1');
+  cluster.leaders = [2];
+  cluster.maps.set('n2', { unreachable: [1] });
+  const first = new AbortController();
+  client.put('a', 'old', { signal: first.signal }).catch(() => undefined);
+  if (isAborted) first.abort();
+  while (cluster.requests.length === 0) {
+    client.get('a').catch(() => undefined);
+    await scheduler.runFor(100);
+  }
+  return clock.monotonicMs() - frozenMs;
+}
+
+test('new calls do not leave a stalled node early while it has a write that nobody repeats', async () => {
+  for (const routing of [false, true]) {
+    assert.ok((await timeToLeaveFrozenN1({ routing }, false)) < 1000);
+    for (const leftMs of [
+      await timeToLeaveFrozenN1({ routing }, true),
+      await timeToLeaveFrozenN1({ routing, maxAttempts: 1 }, false),
+    ])
+      assert.ok(leftMs > 2900 && leftMs < 4500, `${leftMs} ms, routing: ${routing}`);
+  }
+});
