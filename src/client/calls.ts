@@ -4,6 +4,7 @@ import { Semaphore } from '../base/semaphore.js';
 import type { Channel } from './channel.js';
 import { LINEARIZABLE_FIELDS, ReadConsistency, type ConsistencyFields } from './consistency.js';
 import { DeadlineQueue } from './deadline-queue.js';
+import { EndpointReturn } from './endpoint-return.js';
 import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
 import { Failover } from './failover.js';
 import { found } from './found.js';
@@ -88,7 +89,10 @@ export class Calls {
       onSilence: () => this.#suspectAll(),
       onStall: (channel: Channel) => this.#failover.examine(channel),
     };
-    this.pool = new EndpointPool({ ...pool, isOptional: false, mayChangeCluster: !pool.cluster.isRequired }, ports);
+    const onConnected = (): void => endpointReturn.connected();
+    const mayChangeCluster = !pool.cluster.isRequired;
+    this.pool = new EndpointPool({ ...pool, isOptional: false, mayChangeCluster, onConnected }, ports);
+    const endpointReturn = new EndpointReturn(this.pool, ports);
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
     this.#failover = new Failover(this.pool, ports.clock, this.#leaders);
   }

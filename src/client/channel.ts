@@ -170,6 +170,10 @@ export class Channel {
     return this.#calls.size;
   }
 
+  get writeCount(): number {
+    return this.#writes.count;
+  }
+
   /** Whether a call other than a probe waits for a response. */
   get isAwaited(): boolean {
     return this.#calls.size > this.#probeIds.size;
@@ -319,6 +323,11 @@ export class Channel {
   redirect(id: number, receiver: Receiver): void {
     if (this.#calls.get(id)?.isQueuedWrite === true) this.#writes.ended(id);
     this.#calls.set(id, receiver);
+  }
+
+  /** Lets the writes of a new channel wait, until the returned function is called. */
+  holdWrites(): () => void {
+    return this.#writes.hold();
   }
 
   expectSilence(id: number): void {

@@ -9,7 +9,6 @@
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Channel, ServerHello } from './channel.js';
-import type { Endpoint } from './first-channel.js';
 import { isPeerOf } from './known-cluster.js';
 import type { EndpointPool, Opened } from './pool.js';
 
@@ -23,11 +22,9 @@ const POLLS_PER_WITNESS = 16;
 const SPARE_IDLE_MS = 30_000;
 /** The pause after a search that has found no witness doubles within these bounds, since an outage may last long. */
 const SEARCH_PAUSE_MS = { shortest: 100, longest: 30_000 };
-/** The endpoint that was left may be the nearest, and may only have stalled. It gets one try after this time. */
-const RETURN_MS = 5000;
 /** Nodes before protocol version 1.2 have no map. */
 const MINOR_WITH_MAP = 2;
-const NOT_NEEDED = new Error('the connection is no longer needed');
+export const NOT_NEEDED = new Error('the connection is no longer needed');
 
 /** The connections that a client with routing has beside its pool. */
 interface Routes {
@@ -49,7 +46,6 @@ export class Failover {
   #isConnecting = false;
   #searchPauseMs = 0;
   #nextSearchMs = 0;
-  #return: Timer | null = null;
 
   constructor(pool: EndpointPool, clock: Clock, routes: Routes | null) {
     this.#pool = pool;
@@ -65,7 +61,6 @@ export class Failover {
   }
 
   close(): void {
-    this.#return?.cancel();
     this.#closeSpare();
   }
 
@@ -151,30 +146,11 @@ export class Failover {
     });
   }
 
-  async #returnTo(endpoint: Endpoint): Promise<void> {
-    const { ready } = this.#pool;
-    if (ready === null || this.#isConnecting) return;
-    this.#isConnecting = true;
-    const opened = await this.#pool.connectElsewhere(ready.server, endpoint);
-    this.#isConnecting = false;
-    if (opened === null) return;
-    if (!hasMap(opened.channel)) return opened.channel.destroy(NOT_NEEDED);
-    askForMap(opened.channel, (map) => {
-      if (map === null || !knowsAllLeaders(map) || this.#pool.ready !== ready)
-        return opened.channel.destroy(NOT_NEEDED);
-      this.#pool.adopt(opened);
-      ready.end();
-    });
-  }
-
   #leave(suspect: Channel, witness: Channel, map: MapAnswer): void {
     const { current } = this.#pool;
     const leavesPool =
       this.#spare?.channel === witness && (current?.usable !== true || current.server.nodeId === suspect.server.nodeId);
     if (leavesPool) {
-      const left = this.#pool.addresses.current;
-      this.#return?.cancel();
-      if (left !== null) this.#return = this.#clock.setTimer(RETURN_MS, () => void this.#returnTo(left));
       this.#pool.adopt(this.#spare!);
       this.#spare = null;
     }
@@ -213,7 +189,7 @@ class MapRequest {
   }
 }
 
-function askForMap(channel: Channel, done: (map: MapAnswer | null) => void): void {
+export function askForMap(channel: Channel, done: (map: MapAnswer | null) => void): void {
   channel.probe(
     (id) => encodeRequestFrame({ id, clusterMap: {} }),
     (response) => done(response?.clusterMap ?? null),
@@ -227,10 +203,10 @@ function isBetter(map: MapAnswer, { server }: Channel, own: MapRequest): boolean
   return own.map !== null || map.unreachable?.includes(position) === true;
 }
 
-function knowsAllLeaders({ leaders, unreachable }: MapAnswer): boolean {
+export function knowsAllLeaders({ leaders, unreachable }: MapAnswer): boolean {
   return (leaders ?? []).every((leader) => leader > 0 && unreachable?.includes(leader) !== true);
 }
 
-function hasMap({ server }: Channel): boolean {
+export function hasMap({ server }: Channel): boolean {
   return (server.versionMinor ?? 0) >= MINOR_WITH_MAP;
 }

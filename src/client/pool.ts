@@ -35,6 +35,8 @@ export interface PoolOptions extends Omit<
   readonly isOptional: boolean;
   readonly backoffMs: number;
   readonly maxBackoffMs: number;
+  /** Called when the pool has a new channel. */
+  readonly onConnected?: () => void;
 }
 
 export interface Opened {
@@ -71,13 +73,13 @@ export class EndpointPool implements Channels {
   #channel: Channel | null = null;
   /** True while that channel leads to the only node, and has not answered its ping. */
   #isSilent = false;
-  /** Channels that the pool has left. Their watches go on until the client closes. */
-  #left: Channel[] = [];
+  /** The further channels that `close` must end. The watches of a channel that the pool has left go on until then. */
+  #others: Channel[] = [];
   #connecting: Promise<Channel> | null = null;
   #attempt: FirstChannel | Connecting | TokenRequest | null = null;
   #failedRounds = 0;
-  /** The attempt of `connectElsewhere`. */
-  #search: FirstChannel | TokenRequest | null = null;
+  /** The attempts of `connectElsewhere`. */
+  readonly #searches = new Set<FirstChannel | TokenRequest>();
   #headStartMs = HEAD_START_MS.first;
   /** The functions that end the current sleeps. */
   readonly #sleepers = new Set<() => void>();
@@ -127,21 +129,25 @@ export class EndpointPool implements Channels {
   /** Opens a further connection, to another node of the cluster than `avoided`. Resolves with null if that fails. */
   async connectElsewhere(avoided: ServerHello, only?: Endpoint): Promise<Opened | null> {
     const { clock, random } = this.#ports;
+    const request = requestToken(this.#options.token, clock, this.#options.connectTimeoutMs);
     try {
-      const token = await (this.#search = requestToken(this.#options.token, clock, this.#options.connectTimeoutMs))
-        .token;
+      const token = await this.#unlessClosed(request, request.token);
       if (this.isClosed) return null;
       const endpoints = only === undefined ? this.addresses.nextSearch(random) : [only];
       const connect = (endpoint: Endpoint): Connecting => onlyToPeerOf(avoided, this.#open(endpoint, token));
       const options = { endpoints, connect, clock, headStartMs: HEAD_START_MS.later, cluster: this.cluster };
-      const { channel, index } = await (this.#search = new FirstChannel({ ...options, mayChangeCluster: false }))
-        .opened;
+      const search = new FirstChannel({ ...options, mayChangeCluster: false });
+      const { channel, index } = await this.#unlessClosed(search, search.opened);
+      this.#keepUntilClose(channel);
       return { channel, endpoint: endpoints[index]! };
     } catch {
       return null;
-    } finally {
-      this.#search = null;
     }
+  }
+
+  #unlessClosed<T>(search: FirstChannel | TokenRequest, result: Promise<T>): Promise<T> {
+    this.#searches.add(search);
+    return result.finally(() => this.#searches.delete(search));
   }
 
   /** Makes a connection of `connectElsewhere` the pool's channel. The calls of the replaced channel stay there. */
@@ -151,13 +157,14 @@ export class EndpointPool implements Channels {
     this.addresses.connected(endpoint, channel.server.nodeId ?? '');
     this.#channel = channel;
     this.#isSilent = false;
+    this.#options.onConnected?.();
     if (replaced === null) return;
     replaced.onHeard = null;
     this.#keepUntilClose(replaced);
   }
 
   #keepUntilClose(channel: Channel): void {
-    this.#left = [...this.#left, channel].filter(({ hasCalls }) => hasCalls);
+    this.#others = [...new Set(this.#others).add(channel)].filter(({ usable, hasCalls }) => usable || hasCalls);
   }
 
   /** Pings the node, and disconnects if it stays silent. */
@@ -182,9 +189,9 @@ export class EndpointPool implements Channels {
     this.isClosed = true;
     const cause = new Error('the client was closed');
     this.#attempt?.cancel(cause);
-    this.#search?.cancel(cause);
+    for (const search of this.#searches) search.cancel(cause);
     this.#channel?.destroy(cause);
-    for (const channel of this.#left) channel.destroy(cause);
+    for (const channel of this.#others) channel.destroy(cause);
     for (const wake of this.#sleepers) wake();
   }
 
@@ -232,6 +239,7 @@ export class EndpointPool implements Channels {
     this.#channel = channel;
     this.cluster.take(channel);
     if (replaced !== null) this.#giveUp(replaced);
+    this.#options.onConnected?.();
     return channel;
   }
 

@@ -16,7 +16,7 @@ export class WriteWindow {
   readonly #stream: Pick<Connection, 'write'>;
   readonly #clock: Clock;
   readonly #roundTripMs: number;
-  readonly #maxWrites: number;
+  #maxWrites: number;
   #sentCount = 0;
   /** The ids in their order, and the frames of the calls that have not ended meanwhile. */
   readonly #waitingIds = new Fifo<number>();
@@ -34,6 +34,21 @@ export class WriteWindow {
 
   get waitingIds(): number[] {
     return [...this.#waitingFrames.keys()];
+  }
+
+  /** The writes that have not ended, sent or not. */
+  get count(): number {
+    return this.#sentCount + this.#waitingFrames.size;
+  }
+
+  /** Lets the writes of a new connection wait, until the returned function is called. */
+  hold(): () => void {
+    const maxWrites = this.#maxWrites;
+    this.#maxWrites = 0;
+    return () => {
+      this.#maxWrites = maxWrites;
+      this.#sendWaiting();
+    };
   }
 
   send(id: number, frame: Uint8Array): void {
@@ -57,8 +72,9 @@ export class WriteWindow {
     while (this.#waitingFrames.size > 0) this.#sendNext();
   }
 
-  /** Drops the waiting writes of a connection that is lost. */
+  /** Forgets the writes of a connection that is lost. */
   clear(): void {
+    this.#sentCount = 0;
     this.#waitingFrames.clear();
     this.#skipEnded();
   }

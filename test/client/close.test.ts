@@ -62,3 +62,15 @@ test('a range and a watch that pause before a retry end when the client closes',
   });
   assert.deepEqual([fired, codes], [0, ['unavailable', 'unavailable']]);
 });
+
+test('a client that closes while it tries to return to its endpoint leaves no timer', async (t) => {
+  for (const awayMs of [1000, 6000]) {
+    const fired = await timersAfterClose(t, async (cluster) => {
+      cluster.hanging.add('n1');
+      cluster.disconnect('n1');
+      await cluster.scheduler.run(cluster.client.get('a'));
+      await cluster.scheduler.runFor(awayMs);
+    });
+    assert.equal(fired, 0);
+  }
+});

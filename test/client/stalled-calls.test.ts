@@ -93,20 +93,6 @@ test('writes with one attempt that wait in the client do not fail when it leaves
   assert.deepEqual([cluster.helloCount, failures], [1, 0]);
 });
 
-test('the client returns to its first endpoint after a short stall, but not to a node that is still cut off', async () => {
-  for (const hasRecovered of [true, false]) {
-    const cluster = await stalledAtN1();
-    cluster.maps.set('n1', { leaders: [0] });
-    await cluster.scheduler.run(cluster.client.put('a', 1));
-    assert.equal(cluster.lastNode, 'n2');
-    cluster.holding.clear();
-    if (hasRecovered) cluster.maps.clear();
-    await cluster.scheduler.runFor(6000);
-    await cluster.scheduler.run(cluster.client.get('a'));
-    assert.equal(cluster.lastNode, hasRecovered ? 'n1' : 'n2');
-  }
-});
-
 test('a long outage causes few searches for another node', async () => {
   let searches = -1;
   const token = (): string => {
