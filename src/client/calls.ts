@@ -148,7 +148,7 @@ export class Calls {
   /** `close` waits for a call that is made of several requests. */
   async whileUnderWay<T>(promise: Promise<T>, versionsOf?: VersionsOf<T>): Promise<T> {
     const isCounted = this.#begin();
-    const write = versionsOf && this.writes.add({ promise, versionsOf, sortedKeys: null });
+    const write = versionsOf && this.writes.add(promise, versionsOf);
     try {
       return await promise;
     } finally {
@@ -177,7 +177,7 @@ export class Calls {
     );
     const isCounted = this.#begin();
     const { versionsOf } = request;
-    const write = versionsOf && this.writes.add({ promise, versionsOf, sortedKeys: null });
+    const write = versionsOf && this.writes.add(promise, versionsOf);
     try {
       const result = await promise;
       if (route === this.pool) this.refreshMap();

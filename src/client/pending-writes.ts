@@ -2,10 +2,12 @@
 // those are: a write may wait in the client, take another connection, or be retried, so requests pass each other in both
 // directions. The client therefore lists its pending writes. A deletion asks for the versions that the earlier and the
 // later writes to its range have stored. No write waits for a deletion.
+//
+// A program may have thousands of deletions beside thousands of writes. So a write finds its deletions by the prefixes of
+// its keys, and the deletions that have begun together share one pass over the pending writes.
 
-import { binarySearch } from '../base/binary-search.js';
-import { compareBytes } from '../base/bytes.js';
-import { contains, type KeyRange } from '../base/key-ranges.js';
+import { xxHash32 } from '../base/hash.js';
+import { contains, enclosingPrefix, type KeyRange } from '../base/key-ranges.js';
 import { LinkedList, type ListEntry } from '../base/linked-list.js';
 
 export interface KeyVersion {
@@ -19,8 +21,8 @@ export type VersionsOf<T> = (result?: T) => readonly KeyVersion[];
 export interface PendingWrite<T = unknown> {
   readonly promise: Promise<T>;
   versionsOf(result?: T): readonly KeyVersion[];
-  /** The keys that the write may store, in order. Many deletions may search them, and the first deletion sorts them. */
-  sortedKeys: readonly Uint8Array[] | null;
+  /** How many observations had begun before this write. */
+  readonly observationCount: number;
 }
 
 /** The versions in a range that the client's acknowledged writes have stored. */
@@ -33,46 +35,77 @@ export interface ConcurrentVersions {
 
 interface Observation {
   readonly range: KeyRange;
-  readonly later: PendingWrite[];
+  /** Counts from 1. */
+  readonly number: number;
+  readonly earlier: Set<PendingWrite>;
+  readonly later: Set<PendingWrite>;
 }
 
 export class PendingWrites {
   readonly #writes = new LinkedList<PendingWrite>();
-  readonly #observations = new LinkedList<Observation>();
+  /** By the hash of the prefix that all keys of their range have. */
+  readonly #observations = new Map<number, Set<Observation>>();
+  readonly #prefixLengths = new Set<number>();
+  #observationCount = 0;
+  /** The observations up to this number have all their earlier writes. */
+  #completeCount = 0;
 
-  add(write: PendingWrite): ListEntry<PendingWrite> {
-    for (let entry = this.#observations.first; entry !== null; entry = entry.next) {
-      if (mayWriteIn(entry.item.range, write)) entry.item.later.push(write);
-    }
+  add<T>(promise: Promise<T>, versionsOf: VersionsOf<T>): ListEntry<PendingWrite> {
+    const write: PendingWrite<T> = { promise, versionsOf, observationCount: this.#observationCount };
+    if (this.#observations.size > 0) for (const { later } of this.#observationsOf(write)) later.add(write);
     return this.#writes.push(write);
   }
 
   remove(entry: ListEntry<PendingWrite>): void {
+    this.#addAsEarlier(entry.item);
     this.#writes.remove(entry);
   }
 
   /** Returns the function that ends the observation, and then waits for its writes. */
   observe(range: KeyRange): () => Promise<ConcurrentVersions> {
-    const earlier = this.#writes.toArray().filter((write) => mayWriteIn(range, write));
-    const entry = this.#observations.push({ range, later: [] });
+    const observation: Observation = { range, number: ++this.#observationCount, earlier: new Set(), later: new Set() };
+    const prefix = enclosingPrefix(range);
+    const hash = xxHash32(prefix, 0, prefix.length);
+    const neighbours = (this.#observations.get(hash) ?? new Set<Observation>()).add(observation);
+    this.#observations.set(hash, neighbours);
+    this.#prefixLengths.add(prefix.length);
     return async () => {
-      this.#observations.remove(entry);
-      return { earlier: await versionsIn(range, earlier), later: await versionsIn(range, entry.item.later) };
+      if (observation.number > this.#completeCount) this.#complete();
+      neighbours.delete(observation);
+      if (neighbours.size === 0) this.#observations.delete(hash);
+      if (this.#observations.size === 0) this.#prefixLengths.clear();
+      const { earlier, later } = observation;
+      return { earlier: await versionsIn(range, [...earlier]), later: await versionsIn(range, [...later]) };
     };
+  }
+
+  #complete(): void {
+    for (const write of this.#writes.toArray()) this.#addAsEarlier(write);
+    this.#completeCount = this.#observationCount;
+  }
+
+  /** Adds the write to the incomplete observations that have begun after it. */
+  #addAsEarlier(write: PendingWrite): void {
+    const known = Math.max(write.observationCount, this.#completeCount);
+    if (known === this.#observationCount) return;
+    for (const { number, earlier } of this.#observationsOf(write)) if (number > known) earlier.add(write);
+  }
+
+  /** The observations in whose range the write may store a key. */
+  #observationsOf(write: PendingWrite): Observation[] {
+    const found: Observation[] = [];
+    for (const { key } of write.versionsOf()) {
+      for (const length of this.#prefixLengths) {
+        const candidates = length <= key.length ? this.#observations.get(xxHash32(key, 0, length)) : undefined;
+        for (const each of candidates ?? []) if (contains(each.range, key)) found.push(each);
+      }
+    }
+    return found;
   }
 }
 
 export function versionOfKey(key: Uint8Array): VersionsOf<{ readonly revision: number }> {
   return (result) => [{ key, revision: result?.revision ?? 0 }];
-}
-
-function mayWriteIn(range: KeyRange, write: PendingWrite): boolean {
-  const keys = (write.sortedKeys ??= write
-    .versionsOf()
-    .map(({ key }) => key)
-    .sort(compareBytes));
-  const first = keys[binarySearch(keys.length, (index) => compareBytes(keys[index]!, range.startKey) < 0)];
-  return first !== undefined && contains(range, first);
 }
 
 async function versionsIn(range: KeyRange, writes: readonly PendingWrite[]): Promise<KeyVersion[]> {

@@ -3,18 +3,60 @@ import { test } from 'node:test';
 import { prefixRange } from '../../src/base/key-ranges.js';
 import { PendingWrites } from '../../src/client/pending-writes.js';
 
-test('many deletions list the keys of a pending batch once, and wait for it only if it has a key in their range', async () => {
+const prefixesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `cart:${i}:`);
+
+function addWrite(writes: PendingWrites, ...keys: string[]) {
+  return writes.add(Promise.resolve(), () => keys.map((key) => ({ key: Buffer.from(key), revision: 1 })));
+}
+
+test('a deletion waits for a pending batch only if the batch has a key in its range', async () => {
   const writes = new PendingWrites();
-  const versions = ['m:1', 'a:1', 'z:1', 'c:1', 'c:2'].map((key) => ({ key: Buffer.from(key), revision: 1 }));
-  const lists = { pending: 0, ended: 0 };
-  const versionsOf = (result: unknown) => {
-    lists[result === undefined ? 'pending' : 'ended']++;
-    return versions;
-  };
-  writes.add({ promise: Promise.resolve('result'), versionsOf, sortedKeys: null });
-  const counts = [];
-  for (const prefix of ['0', 'a:', 'b:', 'c:', 'm:1', 'm:2', 'z:', '~'])
-    counts.push((await writes.observe(prefixRange(prefix))()).earlier.length);
-  assert.deepEqual(counts, [0, 1, 0, 2, 1, 0, 1, 0]);
-  assert.deepEqual(lists, { pending: 1, ended: 4 });
+  addWrite(writes, 'm:1', 'a:1', 'z:1', 'c:1', 'c:2');
+  const between = { startKey: Buffer.from('a:2'), endKey: Buffer.from('m:1') };
+  const ranges = [...['0', 'a:', 'b:', 'c:', 'm:1', 'm:2', 'z:', '~', ''].map(prefixRange), between];
+  const ends = ranges.map((range) => writes.observe(range));
+  const counts = await Promise.all(ends.map(async (end) => (await end()).earlier.length));
+  assert.deepEqual(counts, [0, 1, 0, 2, 1, 0, 1, 0, 5, 2]);
+});
+
+test('each of two overlapping deletions tells its earlier writes from its later writes, even if they have ended', async () => {
+  const writes = new PendingWrites();
+  writes.remove(addWrite(writes, 'a0'));
+  const ended = addWrite(writes, 'a1');
+  const endFirst = writes.observe(prefixRange('a'));
+  addWrite(writes, 'a2');
+  const endSecond = writes.observe(prefixRange('a'));
+  writes.remove(ended);
+  writes.remove(addWrite(writes, 'a3'));
+  const first = await endFirst();
+  addWrite(writes, 'a4');
+  const second = await endSecond();
+  const keys = [first.earlier, first.later, second.earlier, second.later].map((versions) =>
+    versions.map(({ key }) => Buffer.from(key).toString()).join(),
+  );
+  assert.deepEqual(keys, ['a1', 'a2,a3', 'a1,a2', 'a3,a4']);
+});
+
+test('many deletions beside many writes do not compare each range with each key', async () => {
+  const writes = new PendingWrites();
+  let comparisons = 0;
+  const addWrites = () => prefixesOf(500).map((prefix) => addWrite(writes, `${prefix}item`));
+  const entries = addWrites();
+  const ends = prefixesOf(500).map((prefix) => {
+    const { startKey, endKey } = prefixRange(prefix);
+    return writes.observe({
+      endKey,
+      get startKey() {
+        comparisons++;
+        return startKey;
+      },
+    });
+  });
+  entries.push(...addWrites());
+  for (const end of ends) {
+    const { earlier, later } = await end();
+    assert.deepEqual([earlier.length, later.length], [1, 1]);
+  }
+  for (const entry of entries) writes.remove(entry);
+  assert.ok(comparisons < 10 * 500, `${comparisons} comparisons`);
 });
