@@ -14,7 +14,9 @@ import { connect, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type TestContext } from 'node:test';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
+import { Worker } from 'node:worker_threads';
+import { localPort } from '../../bench/runner/loopback.js';
+import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call } from '../integration/http-call.js';
 import { startServer } from '../integration/server-process.js';
 import { TRY_ELSEWHERE_HEADERS } from '../../src/server/api/http/failover.js';
@@ -38,6 +40,32 @@ function portOf(server: Server): number {
   return (server.address() as AddressInfo).port;
 }
 
+/** A port that never completes a handshake, like that of a machine without power. Its queue of connections is full. */
+async function silentPort(t: TestContext): Promise<number> {
+  const neverAccept = `const server = require('node:net').createServer();
+    server.listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {
+      require('node:worker_threads').parentPort.postMessage(server.address().port);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    });`;
+  const worker = new Worker(neverAccept, { eval: true });
+  afterwards(t, () => worker.terminate());
+  const [port] = (await once(worker, 'message')) as [number];
+  const queued = [0, 1, 2].map(() => connect(port, '127.0.0.1').on('error', () => {}));
+  afterwards(t, () => queued.forEach((socket) => socket.destroy()));
+  await once(queued[0]!, 'connect');
+  return port;
+}
+
+/** Sends the request of a browser's EventSource. Resolves with the status, or 0 if the connection closes first. */
+function openEventSource(port: number, path: string): Promise<number> {
+  return new Promise((resolve) => {
+    const options = { host: '127.0.0.1', port, path, agent: false, headers: { accept: 'text/event-stream' } };
+    request(options, (response) => resolve(response.resume().statusCode!))
+      .on('error', () => resolve(0))
+      .end();
+  });
+}
+
 for (const kind of LOAD_BALANCERS) {
   test(`deploy/: ${kind} repeats what was refused or only reads, never a write that was sent`, async (t) => {
     const obstacle = missing(kind);
@@ -53,7 +81,7 @@ for (const kind of LOAD_BALANCERS) {
       if (incoming.url === '/stream') {
         response.write('first');
         finishStream = () => response.end('last');
-      } else if (incoming.url === '/lost' && isFirst) incoming.resume().once('end', () => incoming.socket.destroy());
+      } else if (isFirst && /lost/.test(incoming.url!)) incoming.resume().once('end', () => incoming.socket.destroy());
       else response.end();
     };
     const nodes = new Map<string, NodeAddress>();
@@ -83,6 +111,11 @@ for (const kind of LOAD_BALANCERS) {
       assert.ok(status === 0 || status >= 500, `${method}: ${status}`);
       assert.equal(times(`${method} /lost`), 1, method);
     }
+    // These writes resemble the reads that have a longer timeout.
+    for (const path of ['/lost?progressSeconds=1', '/api/v1/lost/../query']) {
+      await send('PUT', path);
+      assert.equal(times(`PUT ${path}`), 1, path);
+    }
 
     const stream = request({ agent, host: '127.0.0.1', port, path: '/stream' }).end();
     const [response] = (await once(stream, 'response')) as [NodeJS.ReadableStream];
@@ -106,10 +139,11 @@ for (const kind of LOAD_BALANCERS) {
     }
     const status = await send('PUT', '/nobody');
     assert.ok(status === 503 || status === 504, `with all nodes gone: ${status}`);
+    assert.equal(await openEventSource(port, '/api/v1/watch?key=a'), 0, 'a status would end an EventSource for good');
   });
 }
 
-test('deploy/: nginx passes a refused request on, and lets it wait only if two more nodes refuse it', async (t) => {
+test('deploy/: nginx passes a refused request on, and lets it wait only if all nodes refuse it', async (t) => {
   const obstacle = missing('nginx');
   if (obstacle !== false) return t.skip(obstacle);
   const refusal = TRY_ELSEWHERE_HEADERS.trim().split(/\r\n|: /);
@@ -156,6 +190,72 @@ test('deploy/: nginx passes a refused request on, and lets it wait only if two m
   assert.deepEqual(executed, ['PUT /lost {} after a wait']);
 });
 
+test('deploy/: nginx finds the best node, whichever nodes have failed', { concurrency: 4 }, async (t) => {
+  const obstacle = missing('nginx');
+  if (obstacle !== false) return t.skip(obstacle);
+  const refusal = TRY_ELSEWHERE_HEADERS.trim().split(/\r\n|: /);
+  const executedAt = new Map<string, string[]>();
+  const standIn = (state: string): Promise<Server> =>
+    listen(t, (incoming, response) => {
+      if (state === 'cut off' && incoming.headers['x-cairn-failover'] === 'true')
+        return void response.writeHead(503, [...refusal, 'Content-Length', '0']).end();
+      executedAt.get(incoming.url!)!.push(state);
+      if (incoming.method === 'DELETE') incoming.socket.destroy();
+      else response.end();
+    });
+  const ports = new Map([
+    ['healthy', portOf(await standIn('healthy'))],
+    ['cut off', portOf(await standIn('cut off'))],
+    ['killed', await localPort()],
+    ['powered off', await silentPort(t)],
+  ]);
+  const states = [...ports.keys()];
+  const mixes = states.flatMap((a) => states.flatMap((b) => states.map((c) => [a, b, c])));
+  const requests: [method: string, prefix: string][] = [
+    ['PUT', '/api/v1/kv/a?'],
+    ['GET', '/api/v1/kv/a?'],
+    ['POST', '/api/v1/query?'],
+    ['EventSource', '/api/v1/watch?'],
+    ['EventSource', '/api/v1/watch?progressSeconds=60&'],
+  ];
+
+  const check = async (u: TestContext, mix: string[], isQuiet: boolean): Promise<void> => {
+    const edit = (config: string) =>
+      config
+        .replace('proxy_connect_timeout 1s', 'proxy_connect_timeout 50ms')
+        // A quiet site has too few failures for nginx to avoid a node.
+        .replaceAll('max_fails=3', isQuiet ? 'max_fails=0' : 'max_fails=3')
+        .replace('location / {', `location = ${NONE} { return 404; } $&`);
+    const nodes = new Map(
+      NODES.map((name, i) => [name, { host: '127.0.0.1', http: ports.get(mix[i]!)!, management: 0 }]),
+    );
+    const port = await startLoadBalancer(u, 'nginx', nodes, temporaryDirectory(u), null, edit);
+    const best = ['healthy', 'cut off'].find((state) => mix.includes(state));
+    const send = async (method: string, prefix: string): Promise<void> => {
+      const path = `${prefix}id=${executedAt.size}`;
+      executedAt.set(path, []);
+      const isBrowser = method === 'EventSource';
+      const status = isBrowser
+        ? await openEventSource(port, path)
+        : (await call(new Agent(), port, method, path)).status;
+      const expected = best !== undefined && method !== 'DELETE' ? 200 : isBrowser ? 0 : 504;
+      const name = `${method} ${path} at a ${isQuiet ? 'quiet' : 'busy'} site`;
+      assert.deepEqual([name, status, executedAt.get(path)], [name, expected, best === undefined ? [] : [best]]);
+    };
+    const [rounds, atOnce] = isQuiet ? [2, 1] : [6, 10];
+    await inParallel(rounds * requests.length, atOnce, (i) => send(...requests[i % requests.length]!));
+    // The stand-ins lose the response to this write.
+    await send('DELETE', '/api/v1/kv/a?');
+  };
+  await Promise.all(
+    mixes.map((mix) =>
+      t.test(mix.join(', '), async (u) => {
+        await Promise.all([check(u, mix, true), check(u, mix, false)]);
+      }),
+    ),
+  );
+});
+
 test('deploy/: after a refusal, nginx waits long only for a query or a quiet watch', async (t) => {
   const obstacle = missing('nginx');
   if (obstacle !== false) return t.skip(obstacle);
@@ -183,7 +283,9 @@ test('deploy/: while no node is ready, haproxy sends requests only to nodes that
   const nodes = new Map<string, NodeAddress>();
   const failedChecks = new Map(NODES.map((name) => [name, 0]));
   for (const name of NODES) {
-    const http = await listen(t, (_, response) => response.writeHead(404).end(name));
+    const http = await listen(t, ({ url }, response) =>
+      response.writeHead(url !== NONE && name === 'n3' ? 200 : 404).end(name),
+    );
     const management = await listen(t, ({ url }, response) => {
       if (url === '/livez' && name !== 'n3') failedChecks.set(name, failedChecks.get(name)! + 1);
       response.writeHead(url === '/livez' && name === 'n3' ? 200 : 503).end();
@@ -193,6 +295,7 @@ test('deploy/: while no node is ready, haproxy sends requests only to nodes that
   const port = await startLoadBalancer(t, 'haproxy', nodes, temporaryDirectory(t));
   await until('haproxy has judged two checks', () => failedChecks.get('n1')! > 2 && failedChecks.get('n2')! > 2);
   for (let i = 0; i < 20; i++) assert.equal((await call(new Agent(), port, 'GET', NONE)).body, 'n3');
+  for (let i = 0; i < 20; i++) assert.equal(await openEventSource(port, '/api/v1/watch?key=a'), 200);
 });
 
 test('deploy/: haproxy tells a node that a client has closed its half only during a query', async (t) => {
