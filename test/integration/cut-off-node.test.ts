@@ -81,6 +81,10 @@ for (const server of ['auto', 'node']) {
     assert.equal(idle.resume().statusCode, 200);
     const events = await send('GET', '/api/v1/watch?key=a');
     const eventText = text(events);
+    const crowd = await Promise.all(
+      Array.from({ length: 100 }, () => send('GET', '/api/v1/watch?key=a', {}, new Agent())),
+    );
+    const crowdTexts = Promise.all(crowd.map((stream) => text(stream)));
     const [watcher, writer, staleReader] = [0, 1, 2].map(() => new RawClient(t, host, clientPort));
     const staleGet = { key, consistency: wire.Consistency.STALE };
     await watcher!.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
@@ -108,6 +112,11 @@ for (const server of ['auto', 'node']) {
       assert.equal(events.headers.connection, 'close');
       const id = /id: (\d+)\nevent: progress\n.*\n\n$/.exec(await eventText)![1]!;
       assert.equal((await send('GET', '/api/v1/watch?key=a', { 'Last-Event-ID': id })).destroy().statusCode, 200);
+    });
+    await t.test('streams that end together are told to return at different times', async () => {
+      const retriesMs = (await crowdTexts).map((all) => Number([...all.matchAll(/^retry: (\d+)$/gm)].at(-1)![1]));
+      const [first, last] = [Math.min(...retriesMs), Math.max(...retriesMs)];
+      assert.ok(first >= 1000 && last - first > 500 && last < 2500, `from ${first} to ${last} ms`);
     });
     await t.test('a request with another node is refused, unless it is a stale read', async () => {
       const refused = await send('PUT', '/api/v1/kv/refused', FAILOVER);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { CutOff } from '../../../src/server/api/cut-off.js';
-import { FailureCloser } from '../../../src/server/api/http/failover.js';
+import { FailureCloser, spreadRetry } from '../../../src/server/api/http/failover.js';
 
 function roundSeconds(isCutOff: (second: number) => boolean): number[] {
   const cutOff = new CutOff();
@@ -28,6 +28,14 @@ test('short outages have no round, and each outage begins with the shortest paus
     roundSeconds((second) => second % 100 < 10),
     [2, 6, 102, 106],
   );
+});
+
+test('a single stream returns after a second, and any number of streams within ten', () => {
+  const longestMs = (streamCount: number): number => {
+    const lines = Array.from({ length: 20_000 }, (_, i) => String(spreadRetry(streamCount, { uint32: () => i })));
+    return Math.max(...lines.map((line) => Number(/^retry: (\d+)\n\n$/.exec(line)![1])));
+  };
+  assert.deepEqual([1, 500, 100_000].map(longestMs), [1010, 6000, 9999]);
 });
 
 test('each slow failure closes its connection, but only ten fast failures in a second', () => {

@@ -126,6 +126,8 @@ export class HttpContext implements GatedPort {
   readonly writers = new WriterPool();
   /** True once the node shuts down: each answer then closes its connection. */
   draining = false;
+  /** The number of open requests when the last round of `cutOff` began. Most of them are event streams. */
+  requestsAtRound = 0;
   /** The streams that may wait for their clients beyond the server's timeout. */
   readonly slowStreams = new Set<object>();
   #inFlight = 0;
@@ -160,6 +162,7 @@ export class HttpContext implements GatedPort {
     this.gate = options.gate ?? new RequestGate(options.clock);
     this.gate.add(this);
     this.cutOff = options.cutOff ?? new CutOff();
+    this.cutOff.onRound(() => (this.requestsAtRound = this.exchanges.all.length));
     this.switchTo(options);
   }
 

@@ -2,6 +2,7 @@
 
 import { CairnError } from '../../../base/errors.js';
 import type { HttpRequest } from '../../../ports/http.js';
+import type { Random } from '../../../ports/random.js';
 import type { RequestSeries } from '../../observability/request-metrics.js';
 
 /** The refusal of a request whose caller has another node. */
@@ -15,11 +16,17 @@ export const TRY_ELSEWHERE_HEADERS = '\r\nX-Cairn-Cut-Off: true\r\nX-Accel-Redir
 const STALE_READ = /(?:^|&)consistency=stale(?:&|$)/;
 const SLOW_FAILURE_MS = 1000;
 const FAST_FAILURE_INTERVAL_MS = 100;
+const MAX_SPREAD_MS = 9000;
 
 /** `isAdmitted` is false if this node would not even serve a stale read, for example because its rights are too old. */
 export function prefersAnotherNode(request: HttpRequest, { traffic }: RequestSeries, isAdmitted: boolean): boolean {
   if (traffic === 'management' || request.getHeader('x-cairn-failover') !== 'true') return false;
   return !isAdmitted || !STALE_READ.test(request.getQuery() ?? '');
+}
+
+/** A TLS handshake takes over 1 ms of the main thread, so streams that end together return about 10 ms apart. */
+export function spreadRetry(streamCount: number, random: Pick<Random, 'uint32'>): Buffer {
+  return Buffer.from(`retry: ${1000 + (random.uint32() % Math.min(1 + 10 * streamCount, MAX_SPREAD_MS))}\n\n`);
 }
 
 /** Decides which failures close their connection. A caller that fails at once must not reconnect for every request. */

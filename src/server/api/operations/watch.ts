@@ -13,6 +13,7 @@ import { RESERVED_PART_BYTES, type Watch, type WatchEvent } from '../../../datab
 import { NO_BYTES } from '../binary/requests.js';
 import { WatchStream } from '../binary/watch-stream.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
+import { spreadRetry } from '../http/failover.js';
 import type { Query } from '../http/request/query.js';
 import { readWatchQuery } from '../http/request/watch-query.js';
 import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
@@ -170,8 +171,10 @@ class EventStream {
         let event = await this.#watch.next();
         if (event === null) break;
         // With the id of this event, a browser can resume on any node, even without a leader.
-        if (event.kind === 'progress' && this.#isLetGo)
-          return await this.#stream.end(this.#framed(progressBytes(event.revision)));
+        if (event.kind === 'progress' && this.#isLetGo) {
+          const retry = spreadRetry(this.#exchange.context.requestsAtRound, this.#exchange.context.random);
+          return await this.#stream.end(this.#framed(Buffer.concat([retry, progressBytes(event.revision)])));
+        }
         // The last progress event before a shutdown gives the client a recent id to resume from.
         if (event.kind === 'progress' && !this.#mustEnd && !this.#watch.takeReport()) continue;
         const bytes = this.#bytesOf(event);
