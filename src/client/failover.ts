@@ -22,6 +22,8 @@ const POLLS_PER_WITNESS = 16;
 const SPARE_IDLE_MS = 30_000;
 /** The pause after a search that has found no witness doubles within these bounds, since an outage may last long. */
 const SEARCH_PAUSE_MS = { shortest: 100, longest: 30_000 };
+/** A node that wakes from a stall lacks a leader for a moment. It gets this long to execute its unrepeated writes. */
+const WAKE_MS = 2000;
 /** Nodes before protocol version 1.2 have no map. */
 const MINOR_WITH_MAP = 2;
 export const NOT_NEEDED = new Error('the connection is no longer needed');
@@ -79,6 +81,7 @@ export class Failover {
     const own = new MapRequest();
     let other = new MapRequest();
     let hasLackedLeader = false;
+    let stayUntilMs = 0;
     for (let polls = 1; suspect.isAwaited && !this.#pool.isClosed; polls++) {
       const { receivedBytes } = suspect;
       own.send(suspect);
@@ -90,10 +93,12 @@ export class Failover {
         break;
       }
       hasLackedLeader ||= own.map !== null;
+      const nowMs = this.#clock.monotonicMs();
       // A busy or distant node answers the request later.
-      const isOverdue = this.#clock.monotonicMs() - beganMs > suspect.roundTripMs;
+      const isOverdue = nowMs - beganMs > suspect.roundTripMs;
       if (own.map === null && (suspect.receivedBytes > receivedBytes || !isOverdue)) continue;
-      if (own.map === null && this.#hasUnrepeatedWrite(suspect.server)) continue;
+      if (own.map === null && this.#hasUnrepeatedWrite(suspect.server)) stayUntilMs = nowMs + WAKE_MS;
+      if (nowMs < stayUntilMs) continue;
       const witness = this.#witnessFor(suspect);
       if (witness === null) continue;
       if (other.channel !== witness) other = new MapRequest();

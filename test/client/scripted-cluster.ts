@@ -47,6 +47,8 @@ export class ScriptedCluster {
   readonly requests: Request[] = [];
   /** These nodes keep their connections open, and read nothing. */
   readonly hanging = new Set<string>();
+  /** What the hanging nodes have not read. */
+  readonly #unread: (() => void)[] = [];
   /** These nodes answer no call, but still answer pings and requests for the map. */
   readonly holding = new Set<string>();
   /** What a node reports differently in its map. */
@@ -86,6 +88,12 @@ export class ScriptedCluster {
     connection.write(encodeResponseFrame(response));
   }
 
+  /** Lets the hanging nodes read what they have been sent. */
+  wake(): void {
+    this.hanging.clear();
+    for (const read of this.#unread.splice(0)) read();
+  }
+
   disconnect(node: string): void {
     for (const [connection, nodeId] of this.connections) if (nodeId === node) connection.destroy();
   }
@@ -95,7 +103,10 @@ export class ScriptedCluster {
     connection.onClose = () => this.connections.delete(connection);
     const frames = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
     connection.onData = (chunk) => {
-      if (this.hanging.has(nodeId)) return;
+      if (this.hanging.has(nodeId)) {
+        const copy = chunk.slice();
+        return void this.#unread.push(() => connection.onData(copy));
+      }
       for (frames.push(chunk.slice()); frames.next();) {
         const request = decodeRequest(frames.bytes, frames.start, frames.end);
         if (request.rangeMore || request.rangeStop) continue;

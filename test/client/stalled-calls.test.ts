@@ -248,3 +248,20 @@ test('new calls do not leave a stalled node early while it has a write that nobo
       assert.ok(leftMs > 2900 && leftMs < 4500, `${leftMs} ms, routing: ${routing}`);
   }
 });
+
+test('a node that wakes with an aborted write gets time to find its leader, before later writes leave it', async () => {
+  const cluster = await stalledAtN1();
+  const { client, scheduler } = cluster;
+  cluster.hanging.add('n1');
+  cluster.maps.set('n1', { leaders: [0] });
+  const old = new AbortController();
+  client.put('a', 'old', { signal: old.signal }).catch(() => undefined);
+  old.abort();
+  const later = client.put('a', 'new');
+  await scheduler.runFor(2500);
+  cluster.wake();
+  await scheduler.runFor(1500);
+  assert.equal(cluster.lastNode, 'n1');
+  await scheduler.run(later);
+  assert.equal(cluster.lastNode, 'n2');
+});
