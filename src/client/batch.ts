@@ -144,17 +144,21 @@ function sendPart<Operation>(
   route: Channels,
   isPartOfCall = false,
 ): Promise<BatchResult[]> {
+  /** An operation that has succeeded keeps its result, even if its partition fails the retry of the batch. */
+  let known: BatchResult[] = [];
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
     ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
     check: () => checkKeyCount(operations.length),
     encode: (id, session) => form.encode(id, operations, session),
     decode: (response, isUncertain) =>
-      (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }) => {
+      (known = (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }, i) => {
         if (!fields) return { revision: revision ?? 0, deleted: deleted ?? false };
+        if (known[i] !== undefined && known[i].error === undefined) return known[i];
         const error = clientError(errorFromWire(fields));
         return { error: isUncertain ? asUncertain(error) : error };
-      }),
+      })),
+    errorsIn: (results) => results.filter(({ error }) => error !== undefined).map(({ error }) => error!),
   };
   return calls.unary(options, route, request, isPartOfCall);
 }

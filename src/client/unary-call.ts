@@ -48,6 +48,8 @@ export interface UnaryRequest<T> {
   readonly isUnrepeatable?: boolean;
   /** Throws a ClientError if this node can't take the request. After an UnavailableError, other nodes are tried. */
   readonly check?: (channel: Channel) => void;
+  /** The errors of those parts of the request that have failed, if a response can report that. */
+  readonly errorsIn?: (value: T) => readonly ClientError[];
   /** Gets the error response to each attempt, also if the call is retried. */
   readonly onError?: (error: ClientError) => void;
 }
@@ -104,6 +106,8 @@ export class UnaryCall<T> implements Call, Expiring {
   #silentResult: { readonly value: T } | null = null;
   /** A retry has an unknown outcome too. It may have written, although the first attempt reports that it has not. */
   #hasUncertainRetry = false;
+  /** The last response in which a part had an unknown outcome. It is the result if no retry gets a better one. */
+  #partialResponse: ResponseFields | null = null;
 
   /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
@@ -157,7 +161,10 @@ export class UnaryCall<T> implements Call, Expiring {
       else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#retryUncertain(error);
       else if (error.extra['wasAnswered'] === true) this.#wasExecuted(error);
       else this.#fail(error);
-    } else this.#decode(response, true);
+    } else {
+      const unknown = this.#decode(response, true);
+      if (unknown !== undefined) this.#retryUncertain(unknown);
+    }
   }
 
   #wasExecuted(resultNotKept: ClientError): void {
@@ -166,17 +173,24 @@ export class UnaryCall<T> implements Call, Expiring {
     else this.#fail(resultNotKept);
   }
 
-  /** `isFinal`: no other attempt can change anything any more. */
-  #decode(response: ResponseFields, isFinal: boolean): void {
+  /**
+   * `isFinal`: no other attempt can change anything any more. Returns the error of a part whose outcome a retry may
+   * find out. The call then goes on.
+   */
+  #decode(response: ResponseFields, isFinal: boolean): ClientError | undefined {
     let value: T;
     try {
       value = this.#request.decode(response, this.#isUncertain);
     } catch (error) {
       if (isFinal) this.#fail(error);
-      return;
+      return undefined;
     }
-    if (isFinal) this.#succeed(value);
+    const mayRetry = this.isRepeatable && this.#resultNotKept === null;
+    const unknown = mayRetry ? this.#request.errorsIn?.(value).find(mayHelpToRepeat) : undefined;
+    if (unknown !== undefined) this.#partialResponse = response;
+    else if (isFinal) this.#succeed(value);
     else this.#silentResult = { value };
+    return unknown;
   }
 
   #succeed(value: T): void {
@@ -343,6 +357,8 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #fail(reason: unknown): void {
     if (this.#settled) return;
+    if (this.#partialResponse !== null && reason instanceof ClientError)
+      return this.#succeed(this.#request.decode(this.#partialResponse, true));
     this.#settle();
     this.#reject(this.#isUncertain ? asUncertain(reason) : reason);
   }

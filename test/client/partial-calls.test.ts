@@ -51,3 +51,36 @@ test('a write by a filter reports the outcome unknown when a step is rejected af
     await assert.rejects(run, { code: 'too_large', outcome: changed === 0 ? 'refused' : 'unknown' });
   }
 });
+
+const UNKNOWN = { error: errorResponse('deadline_exceeded', { outcome: 'unknown' }).error! };
+
+/** Sends a batch of two puts. Resolves with the revision or the outcome of each, and the number of requests. */
+async function batchAfter(responses: ResponseFields[], maxAttempts: number): Promise<unknown[]> {
+  const cluster = new ScriptedCluster({ maxAttempts });
+  const slots = new Set<string>();
+  let requestCount = 0;
+  cluster.respond = ({ batch, session }) => {
+    if (!batch) return undefined;
+    requestCount++;
+    slots.add(`${session!.slot} ${session!.sequence}`);
+    return responses.shift();
+  };
+  const results = await cluster.scheduler.run(cluster.client.batch(['a', 'b'].map((put) => ({ put, value: 1 }))));
+  assert.equal(slots.size, 1);
+  return [...results.map((result) => (result.error ? result.error.outcome : result.revision)), requestCount];
+}
+
+test('a batch is retried under its session slot while an operation has an unknown outcome', async () => {
+  const partial = { batch: { results: [{ revision: 5 }, UNKNOWN] } };
+  const whole = { batch: { results: [{ revision: 5 }, { revision: 6 }] } };
+  assert.deepEqual(await batchAfter([partial, partial, whole], 5), [5, 6, 3]);
+  assert.deepEqual(await batchAfter([partial], 1), [5, 'unknown', 1]);
+});
+
+test('the operations of a batch that have succeeded keep their results if the retry fails', async () => {
+  const partial = { batch: { results: [{ revision: 5 }, UNKNOWN] } };
+  const overloaded = errorResponse('overloaded');
+  assert.deepEqual(await batchAfter([partial, overloaded], 2), [5, 'unknown', 2]);
+  const swapped = { batch: { results: [{ error: overloaded.error! }, { revision: 6 }] } };
+  assert.deepEqual(await batchAfter([partial, swapped], 2), [5, 6, 2]);
+});
