@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { Agent, request, type IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type TestContext } from 'node:test';
 import {
@@ -188,4 +190,30 @@ test('a node keeps its callers while only some partitions lack a leader, althoug
   const responses = await getKeys();
   assert.ok(responses.some(({ status }) => status === 503));
   assert.ok(responses.every(({ headers }) => headers.connection !== 'close'));
+});
+
+test('a node that cannot check rights without a leader lets a browser go on reconnecting its watch', async (t) => {
+  const cluster = await Cluster.start(temporaryDirectory(t), { partitions: 1 });
+  afterwards(t, () => cluster.stopAll());
+  await cluster.whole();
+  const manage = async (path: string, token: string, body: object): Promise<{ token: string }> => {
+    const url = `http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}/api/v1/auth/${path}`;
+    const headers = { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json' };
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+    assert.ok(response.ok, await response.clone().text());
+    return (await response.json()) as { token: string };
+  };
+  const root = { user: 'root', password: 'correct horse battery' };
+  await manage('init', readFileSync(join(cluster.directory('n1'), 'admin-token'), 'utf8').trim(), root);
+  const { token } = await manage('login', '', root);
+  await Promise.all(cluster.names.map((name) => cluster.stopNode(name, 'SIGKILL')));
+  await cluster.startNode('n1');
+  const watch = (headers: Record<string, string>): Promise<Response> =>
+    fetch(`http://${cluster.host}:${cluster.servers.get('n1')!.httpPort}/api/v1/watch?key=a`, {
+      headers: { Authorization: `Bearer ${token}`, Accept: 'text/event-stream', ...headers },
+    });
+  const resumed = await watch({ 'Last-Event-ID': '1' });
+  assert.deepEqual([resumed.status, resumed.headers.get('content-type')], [200, 'text/event-stream; charset=utf-8']);
+  assert.match(await resumed.text(), /^retry: \d+\n\nevent: error\ndata: \{.*"code":"unavailable".*\}\n\n$/);
+  assert.equal((await watch({})).status, 503);
 });

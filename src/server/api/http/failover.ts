@@ -29,6 +29,13 @@ export function spreadRetry(streamCount: number, random: Pick<Random, 'uint32'>)
   return Buffer.from(`retry: ${1000 + (random.uint32() % Math.min(1 + 10 * streamCount, MAX_SPREAD_MS))}\n\n`);
 }
 
+/** Whether an EventSource reconnects to a node that cannot check its rights, because that node has no leader. */
+export function resumesInOutage(request: HttpRequest, { label }: RequestSeries, refusal: unknown): boolean {
+  const isOutage = refusal instanceof CairnError && refusal.code === 'unavailable' && refusal !== TRY_ELSEWHERE;
+  if (!isOutage || label !== 'watch') return false;
+  return request.getHeader('accept') === 'text/event-stream' && request.getHeader('last-event-id') !== '';
+}
+
 /** Decides which failures close their connection. A caller that fails at once must not reconnect for every request. */
 export class FailureCloser {
   #nextFastMs = 0;

@@ -20,13 +20,20 @@ import { tokenOf } from './authentication.js';
 import { allowedHeaders } from './browser-guard.js';
 import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
-import { prefersAnotherNode, TRY_ELSEWHERE } from './failover.js';
+import { prefersAnotherNode, resumesInOutage, TRY_ELSEWHERE } from './failover.js';
 import { CopiedRequest } from './request/copied-request.js';
 import type { BodyState } from './request/discard-body.js';
 import { EMPTY_QUERY, parseUrlQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
 import type { RequestId } from './request/request-id.js';
-import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
+import {
+  commonHeaders,
+  requestEnded,
+  writeFailedStream,
+  writeLastAnswer,
+  writeProblem,
+  type AnswerTarget,
+} from './response/answer.js';
 import { REQUEST_WORK } from './turn-limit.js';
 
 const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
@@ -211,7 +218,8 @@ export class Routes<Calls extends DataCalls> {
     }
     if (admission.isAudited) target.audited = auditedCall(checks.template, request, identity);
     if (refusal === null) return target;
-    writeProblem(target, refusal);
+    if (resumesInOutage(request, checks.series, refusal)) writeFailedStream(target, refusal as CairnError);
+    else writeProblem(target, refusal);
     return null;
   }
 }

@@ -8,7 +8,7 @@ import type { MemoryShare } from '../../../../ports/memory-budget.js';
 import type { Service } from '../../../../database/service/service.js';
 import type { AdmittedRequest, Right } from '../../admission.js';
 import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
-import { TRY_ELSEWHERE, TRY_ELSEWHERE_HEADERS } from '../failover.js';
+import { spreadRetry, TRY_ELSEWHERE, TRY_ELSEWHERE_HEADERS } from '../failover.js';
 import { discardBody, type IncomingBody } from '../request/discard-body.js';
 import { stalenessHeader } from '../request/query.js';
 import { cachingHeader, type Caching } from './caching.js';
@@ -219,6 +219,16 @@ export function writeProblem(target: AnswerTarget, error: unknown): void {
     `application/problem+json${target.context.dataHeaders(target.partition)}${problemHeaders(known)}`,
     `${unclosedProblem(known)}${repeated},"requestId":${JSON.stringify(target.requestId)}}`,
   );
+}
+
+/** Sends an event stream that has only an `error` event. A browser reconnects after that, but not after a 503. */
+export function writeFailedStream(target: AnswerTarget, error: CairnError): void {
+  const { context, requestId } = target;
+  // On the same connection, the browser would return to the same node.
+  target.isLast = true;
+  const event = `event: error\ndata: ${JSON.stringify({ ...problemObject(error), requestId })}\n\n`;
+  const body = spreadRetry(Infinity, context.random).toString() + event;
+  writeAnswer(target, 200, `text/event-stream; charset=utf-8${context.dataHeaders(-1)}`, body);
 }
 
 /** An overloaded node repeats one error to thousands of requests, so the text of that error is cached. */
