@@ -13,6 +13,7 @@ const OUTAGE_MS = 5000;
 export const MAX_WAIT_MS = {
   kill: 200,
   freeze: 1500,
+  'hanging disk': 2500,
   cut: 4000,
   'cut-outgoing': 4000,
   'cut-incoming': 4000,
@@ -72,6 +73,7 @@ class World extends ServingCluster {
     const { fault } = this.#run;
     if (fault === 'kill') cluster.kill(victim, 'exit');
     else if (fault === 'freeze') victim.machine.events.pause();
+    else if (fault === 'hanging disk') victim.logHangsUntilMs = scheduler.nowMs + FAULT_MS;
     else if (fault === 'outage') {
       for (const host of cluster.hosts) this.cutOff(host);
       scheduler.schedule(OUTAGE_MS, () => cluster.network.streams.heal());
@@ -100,7 +102,8 @@ class World extends ServingCluster {
     // The balancer passes the first connection to the victim, and the second to another node.
     return [
       this.#application('balanced', ['balancer'], false),
-      this.#application('balanced-elsewhere', ['balancer'], false),
+      // A write that was forwarded to a leader whose disk hangs waits for that disk.
+      ...(this.#run.fault === 'hanging disk' ? [] : [this.#application('balanced-elsewhere', ['balancer'], false)]),
       this.#application('routed', nodes, true),
       this.#application('one-endpoint', [victim.name], true),
       this.#application('unrouted', nodes, false, true),

@@ -372,6 +372,11 @@ export class GroupHost {
     return this.leadsAlone(group) && group.appliedIndex === group.raft.commitIndex;
   }
 
+  /** A write to the log has hung for a second. No replica applies an entry meanwhile. */
+  get isLogHanging(): boolean {
+    return this.#logWatch.isHanging;
+  }
+
   /** The cluster has no other node. */
   get isAlone(): boolean {
     return this.meta.raft.configuration.members.length === 1;

@@ -281,10 +281,11 @@ function clientPortOptions(node: Node, options: ClientOptions, shared: SharedOpt
   };
 }
 
+/** The calls at a node whose disk hangs wait as if it had no leader, so it names none, and its clients may leave. */
 export function clusterMapOf({ host, membership, copies, directory, peers }: Node): ClusterMapFields {
   return clusterMapFields(
     membership.map,
-    host.groups.map((group) => host.leaderOf(group)),
+    host.groups.map((group) => (host.isLogHanging ? null : host.leaderOf(group))),
     (member) => copies.isCurrentAddress(member),
     host.groups.map((group) => votersOf(group, directory)),
     peers.peerIds.filter((nodeId) => !peers.isResponding(nodeId)),

@@ -10,7 +10,7 @@ const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 1) 
 const MAX_CONNECTIONS = 6 * 10;
 
 for (const partitions of [1, 4]) {
-  for (const fault of ['kill', 'freeze', 'cut', 'cut-outgoing', 'cut-incoming'] as const) {
+  for (const fault of ['kill', 'freeze', 'hanging disk', 'cut', 'cut-outgoing', 'cut-incoming'] as const) {
     for (const role of ['leader', 'follower'] as const) {
       test(`rule clients-leave-failed-nodes: ${fault} of a ${role}, with ${partitions} partitions`, async () => {
         for (const seed of SEEDS)
