@@ -17,8 +17,6 @@ const LOCK_TTL_SECONDS = 10;
 const PLAIN_ROUND_MS = 100;
 /** The callers go on for this time after the disturbance, in which each client must return to its endpoint. */
 const RECOVERY_MS = 12_000;
-/** A client gives up a node that is silent for 3 s, and the snapshots of its ranges with it. Its checks take some time. */
-const MAX_STALL_OF_RANGE_MS = 2700;
 
 export interface FalseAlarmRun {
   readonly seed: number;
@@ -73,11 +71,10 @@ class World extends ServingCluster {
     const bursting = prng.pick(callers);
     bursting.application.call('burst', burst(bursting.client, 'burst:'));
     await scheduler.runFor(prng.between(0, 10));
-    const keepsSnapshots = disturbance.kind !== 'stall' || disturbance.durationMs <= MAX_STALL_OF_RANGE_MS;
     // Half of the readers wait for a page during the disturbance, and the others read on afterwards.
     const rangesEndMs = prng.chance(0.5) ? 1 : disturbance.durationMs + 1000;
     scheduler.schedule(rangesEndMs, () => {
-      if (keepsSnapshots) for (const { application, endRange } of callers) application.call('old range', endRange());
+      for (const { application, endRange } of callers) application.call('old range', endRange());
     });
     await disturb(this, victim, disturbance);
     await scheduler.runFor(RECOVERY_MS);

@@ -10,7 +10,8 @@ export interface PartitionMap {
   /**
    * The leader of the partition, or null if none is known. This node counts only while it can
    * evaluate a write at once: not before the first entry of its term is applied, and not during a
-   * hand-over. Another node does not count while it is suspected (rule silent-leader-is-avoided).
+   * hand-over. Another node does not count while it is suspected (rule silent-leader-is-avoided), nor
+   * for the moment in which this node learns which of its last entries as leader were discarded.
    */
   leaderOf(partition: number): PartitionLeader | null;
   /** Whether some node is known to lead the partition, even if it can't write at the moment. */
@@ -56,6 +57,8 @@ export function partitionMap(
       // A write that is sent to a silent leader has an unknown outcome. A write that waits can go to the next leader.
       const leader = known !== null && known !== nodeId && peers.isSuspected(known) ? null : known;
       if (leader === null && !group.isCurrent) directory.hurry();
+      // New writes must not pass the writes that this node may have to repeat.
+      if (group.awaitsDiscards && !host.isLogHanging) return null;
       const cannotWrite = !group.isServing || group.raft.transferee !== NO_MEMBER;
       if (leader === null || (leader === nodeId && cannotWrite)) return null;
       return { nodeId: leader, isLocal: leader === nodeId };

@@ -226,6 +226,12 @@ export class Group {
     return this.#pending.length;
   }
 
+  /** Whether this replica has led, and its successor is about to commit or discard its last writes. */
+  get awaitsDiscards(): boolean {
+    if (this.#pending.length === 0 || this.raft.role === 'leader') return false;
+    return this.raft.leader !== NO_MEMBER && this.isCurrent;
+  }
+
   pendingAt(position: number): PendingEntry {
     return this.#pending.at(position)!;
   }

@@ -4,9 +4,10 @@ import type { Host } from '../../../sim/cluster/host.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../../sim/writing.js';
 import { CairnError } from '../../../src/base/errors.js';
-import type { BatchOperation, Command, Outcome, Sender } from '../../../src/database/commands/command.js';
+import type { Answer, BatchOperation, Command, Outcome, Sender } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import type { Service } from '../../../src/database/service/service.js';
+import { NO_MEMBER } from '../../../src/replication/raft/entry.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
 
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -77,7 +78,7 @@ test('rule discarded-writes-are-repeated: each kind of command keeps every byte'
   const existing = ['deleted', 'deleted in a batch', 'unchanged', 'patched', 'taken', 'count', '{etcd}/a'];
   for (const key of existing) await world.run(write(service, putOf(1, key, key === 'patched' ? '{"a":1}' : '1')));
   await world.run(write(service, deletionOf(1, 'unchanged')));
-  const { revision: upTo } = (await world.run(write(service, putOf(1, 'unchanged', '1')))) as { revision: number };
+  const { revision: upTo } = (await world.run(write(service, putOf(1, 'unchanged', '1')))) as Answer;
   await world.run(write(service, putOf(1, 'absent', '1')));
   await world.run(write(service, deletionOf(1, 'absent')));
   const session = { client: new Uint8Array(16), slot: 0, sequence: 1, repeated: false };
@@ -119,7 +120,7 @@ test('a discarded write with an Idempotency-Key is repeated, and its retry gets 
   t.after(() => world.cluster.stopAll());
   const send = () => writePoisoned(keyed(world.service, 'once'), incrementOf('count'));
   const first = await world.discard(1, send);
-  assert.equal((first as { revision: number }).revision, ((await world.run(send())) as { revision: number }).revision);
+  assert.equal((first as Answer).revision, ((await world.run(send())) as Answer).revision);
   assert.deepEqual(await world.textsOf(['count']), ['1']);
 });
 
@@ -153,18 +154,53 @@ test('a node repeats a forwarded write that its leader reports as discarded', as
   assert.deepEqual(await world.textsOf(['count']), ['1']);
 });
 
+test('a write that arrives just before the discard of an earlier write does not pass it', async (t) => {
+  const world = await World.start();
+  t.after(() => world.cluster.stopAll());
+  const { leader } = world;
+  const group = world.group(leader, 0);
+  world.cutOff(leader);
+  const writes = [write(world.service, putOf(1, 'key', '"old"'))];
+  await world.scheduler.runFor(2500);
+  leader.logWriteMs = 100;
+  world.cluster.network.healAll();
+  await world.until('the node knows its successor', () => group.raft.leader !== NO_MEMBER);
+  assert.equal(group.pendingCount, 1);
+  writes.push(write(world.service, putOf(1, 'key', '"new"')));
+  assert.deepEqual((await world.run(Promise.all(writes))).map(codesOf), ['ok', 'ok']);
+  assert.deepEqual(await world.textsOf(['key']), ['"new"']);
+});
+
+test('writes that wait for a leader keep their order, also among the writes that arrive later', async (t) => {
+  const world = await World.start();
+  t.after(() => world.cluster.stopAll());
+  world.cutOff(world.leader);
+  await world.scheduler.runFor(3000);
+  const writes: Promise<Outcome>[] = [];
+  let isAnswered = false;
+  for (let i = 0; !isAnswered; i++) {
+    if (i === 20) world.cluster.network.healAll();
+    writes.push(write(world.service, putOf(1, 'key', String(i))).finally(() => (isAnswered = true)));
+    await world.scheduler.runFor(7);
+  }
+  const revisions = (await world.run(Promise.all(writes))).map((outcome) => (outcome as Answer).revision);
+  assert.deepEqual(
+    revisions.flatMap((revision, i) => (revision > (revisions[i - 1] ?? 0) ? [] : [i])),
+    [],
+  );
+});
+
 test('a discarded write keeps the deadline of its first attempt', async (t) => {
   const world = await World.start();
   t.after(() => world.cluster.stopAll());
   const { leader, scheduler } = world;
-  const group = world.group(leader, 0);
   world.cutOff(leader);
   const writing = write(world.service, putOf(1, 'late', '1'));
+  // No node takes the repeated write.
+  for (const { running } of world.cluster.hosts) running!.node.writer.readOnly = new CairnError('not_ready', 'not yet');
   const deadlineMs = scheduler.nowMs + REQUEST_TIMEOUT_MS;
   await scheduler.runFor(2500);
   world.cluster.network.healAll();
-  await world.until('the entry is discarded', () => group.pendingCount === 0);
-  for (const other of world.others) world.cluster.kill(other, 'exit');
   assert.equal(codesOf(await world.run(writing)), 'unavailable');
   assert.ok(Math.abs(scheduler.nowMs - deadlineMs) < 200, `${scheduler.nowMs - deadlineMs} ms after the deadline`);
 });

@@ -33,7 +33,7 @@ export abstract class RoutedCall {
   triedNodes: Set<string> | null = null;
   /** This is set while the router has admitted the call. */
   onEnded: ((call: RoutedCall) => void) | null = null;
-  /** Ends the call at its deadline, if it had to wait before the local service got it. */
+  /** Ends a pause. If the local service has got the call after a pause, it ends the call at its deadline. */
   timer: Timer | null = null;
   isEnded = false;
 

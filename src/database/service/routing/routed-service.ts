@@ -79,11 +79,13 @@ export class RoutedService implements Service {
       reading.then(done, (error: unknown) => done(errorOrThrow(error)));
     },
   };
-  /** The command keeps the deadline of its first attempt. */
+  /** The command keeps the deadline of its first attempt, and its place before the writes that arrive later. */
   readonly #repeat: Repeat = (command, done, discard) => {
     const deadlineMs = this.#router.deadlineMs(discard.pending.appendedAtMs);
     const call = this.#splitting.callOf(primaryPartitionOf(command), deadlineMs, command, done);
-    this.#router.refused(call, discard, this.nodeId);
+    if (this.#options.clock.monotonicMs() >= deadlineMs) return this.#router.refused(call, discard, this.nodeId);
+    // The group must first remove all discarded entries, which an evaluation would still see.
+    queueMicrotask(() => this.#router.resume(call));
   };
 
   constructor(options: RoutedServiceOptions) {
@@ -215,6 +217,7 @@ export class RoutedService implements Service {
   #writePart(partition: number, command: Command, done: Done): void {
     const { isAlone } = this.#map;
     let refusal: CairnError | null = null;
+    this.#router.sendWaitingWrites(partition);
     // The hot path: a command that is taken in this step needs no copy (2 us, a twentieth of a
     // put).
     if (isAlone || this.#map.leaderOf(partition)?.isLocal === true) {

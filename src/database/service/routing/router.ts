@@ -51,6 +51,8 @@ export class Router {
   readonly #map: PartitionMap;
   readonly #clock: Clock;
   readonly #reader = new HotResponseReader();
+  /** For each partition, the writes that have found no leader, in the order of their arrival. */
+  readonly #leaderless = new Map<number, Set<RoutedCall>>();
 
   constructor(options: RouterOptions) {
     const { queuePool = new QueuePool(), maxCalls = DEFAULT_MAX_CALLS, maxBytes } = options;
@@ -70,6 +72,17 @@ export class Router {
     // The local service has its own limits.
     if (leader?.isLocal === true || this.#isServedHere(call, call.needsLeader)) this.#runLocal(call);
     else if (this.#admit(call) && !this.#joinRound(call, leader)) this.#attempt(call, leader);
+  }
+
+  /** Call it before a new write, which would otherwise pass the writes that still wait for their next attempt. */
+  sendWaitingWrites(partition: number): void {
+    const calls = this.#leaderless.size === 0 ? undefined : this.#leaderless.get(partition);
+    if (calls === undefined || this.#map.leaderOf(partition) === null) return;
+    this.#leaderless.delete(partition);
+    for (const call of calls) {
+      call.timer!.cancel();
+      this.#endWait(call);
+    }
   }
 
   /** The first attempt of a get shares its request with other gets. Returns false if that is not possible. */
@@ -139,7 +152,22 @@ export class Router {
     else if (call.isRead && this.#map.hasReplica(call.partition) && !isRefusedHere) this.#wait(call);
     else if (hint !== '' && (leader === null || leader.nodeId === refusedBy)) this.#forward(hint, call);
     else if (leader !== null) this.#forward(leader.nodeId, call);
-    else this.#wait(call);
+    else if (call.isRead) this.#wait(call);
+    else this.#waitInOrder(call);
+  }
+
+  #waitInOrder(call: RoutedCall): void {
+    const { partition } = call;
+    const calls = this.#leaderless.get(partition) ?? new Set();
+    this.#leaderless.set(partition, calls.add(call));
+    const check = (): void => {
+      if (this.#map.leaderOf(partition) !== null) return this.sendWaitingWrites(partition);
+      const error = this.#clock.monotonicMs() < call.deadlineMs ? call.refusal : this.#noLeaderError(call);
+      if (error === null) return this.#pause(call, check);
+      calls.delete(call);
+      call.fail(error);
+    };
+    this.#pause(call, check);
   }
 
   /**
@@ -237,16 +265,19 @@ export class Router {
   }
 
   #wait(call: RoutedCall): void {
-    const leftMs = call.deadlineMs - this.#clock.monotonicMs();
-    if (leftMs <= 0) {
-      call.fail(this.#noLeaderError(call));
-      return;
-    }
+    if (this.#clock.monotonicMs() >= call.deadlineMs) call.fail(this.#noLeaderError(call));
+    else this.#pause(call, () => this.#endWait(call));
+  }
+
+  #pause(call: RoutedCall, then: () => void): void {
+    const leftMs = Math.max(0, call.deadlineMs - this.#clock.monotonicMs());
     const pauseMs = Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * RETRY_GROWTH ** call.attempts++, leftMs);
-    this.#clock.setTimer(pauseMs, () => {
-      if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#noLeaderError(call));
-      else this.#attemptAfterWait(call);
-    });
+    call.timer = this.#clock.setTimer(pauseMs, then);
+  }
+
+  #endWait(call: RoutedCall): void {
+    if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#noLeaderError(call));
+    else this.#attemptAfterWait(call);
   }
 
   #notAnswered(call: RoutedCall): CairnError {
