@@ -74,7 +74,7 @@ export class Router {
     else if (this.#admit(call) && !this.#joinRound(call, leader)) this.#attempt(call, leader);
   }
 
-  /** Call it before a new write, which would otherwise pass the writes that still wait for their next attempt. */
+  /** Call it before another write, which would otherwise pass the writes that wait for their next attempt. */
   sendWaitingWrites(partition: number): void {
     const calls = this.#leaderless.size === 0 ? undefined : this.#leaderless.get(partition);
     if (calls === undefined || this.#map.leaderOf(partition) === null) return;
@@ -276,6 +276,7 @@ export class Router {
   }
 
   #endWait(call: RoutedCall): void {
+    if (!call.isRead) this.sendWaitingWrites(call.partition);
     if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#noLeaderError(call));
     else this.#attemptAfterWait(call);
   }
