@@ -55,6 +55,19 @@ function formatOfOtherText(text: string): FormatName {
   throw new UsageError(`expected JSON objects, alone or in an array, found ${found}. --format names the format`);
 }
 
+/** The message for JSON that follows other text, such as a comment or a Markdown fence. Null for other files. */
+export function textBeforeJson(head: Buffer): string | null {
+  const text = head.toString();
+  const start = text.search(/^[ \t]*(?:\[\s*)?\{\s*"[^"\r\n]+"\s*:/m);
+  if (start <= 0) return null;
+  // A row of a table may begin with a cell of JSON, which other cells follow.
+  const { rest } = firstObject(Buffer.from(text.slice(text.indexOf('{', start))));
+  if (rest !== null && !/^\s*(?:[\r\n\]]|,\s*\{|$)/.test(rest.toString())) return null;
+  const line = text.slice(0, start).split(/\r\n?|\n/).length;
+  const first = JSON.stringify(/\S.{0,39}/.exec(text)![0]);
+  return `the JSON in line ${line} follows other text, ${first}. Remove all comments, titles and Markdown fences`;
+}
+
 function formatOfArray(json: Buffer): FormatName {
   const { names } = firstObject(json.subarray(1));
   return names.includes('flags') && names.every((name) => CONSUL_MEMBERS.has(name)) ? 'consul' : 'array';

@@ -40,17 +40,17 @@ export function recordKeys(text: string, { warn }: Source): KeyOfRecord {
 export function fieldOf(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember, flag: string): Buffer {
   let value = record.get(name);
   if (value !== undefined) return value;
-  let members = record;
-  for (const [index, step] of path.entries()) {
-    value = members.get(step);
-    if (value === undefined || index === path.length - 1) break;
-    members = value[0] === OPEN_BRACE ? membersOf(value) : new Map();
+  const refuse = (depth: number, found: string): never => {
+    const parent = depth === 0 ? 'the record' : JSON.stringify(path.slice(0, depth).join('.'));
+    throw new UsageError(`${flag} needs the field ${JSON.stringify(name)}, but ${parent} ${found}`);
+  };
+  for (const [depth, step] of path.entries()) {
+    if (value?.[0] === OPEN_BRACKET) refuse(depth, `is an array, and ${flag} cannot select its elements`);
+    if (value !== undefined && value[0] !== OPEN_BRACE) refuse(depth, `is ${excerpt(value)}, not an object`);
+    const members: ReadonlyMap<string, Buffer> = value === undefined ? record : membersOf(value);
+    value = members.get(step) ?? refuse(depth, `has ${onlyFields([...members.keys()])}${rowNumberHint([name])}`);
   }
-  if (value !== undefined) return value;
-  const found = onlyFields([...members.keys()]);
-  throw new UsageError(
-    `${flag} needs the field ${JSON.stringify(name)}, but the record has ${found}${rowNumberHint([name])}`,
-  );
+  return value!;
 }
 
 function textOf({ name }: KeyMember, value: Buffer): string {

@@ -19,6 +19,7 @@ import {
   type FromRow,
   type RowReader,
 } from './table-rows.js';
+import { textBeforeJson } from './recognise.js';
 import { hasApostrophe } from '../table/cells.js';
 import { columnPaths } from './column-paths.js';
 
@@ -40,7 +41,10 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
     if (source.again === null) for await (const chunk of source.chunks) await spool.add(chunk, chunk.length);
     const text = source.again ?? (() => spool.items());
     const search = layoutOptions(template, options);
-    const layout = await findLayout(await headOf(text), search);
+    const head = await headOf(text);
+    const json = options.format === undefined && options.columns === undefined ? textBeforeJson(head) : null;
+    if (json !== null && search.isByShape) source.warn('json', `this file may not be a table: ${json}`);
+    const layout = await findLayout(head, json === null ? search : { ...search, refusal: () => json });
     if (layout === null) return await refuseUnlessEmpty(text, options);
     if (search.isByShape && options.columns === undefined) warnOfDataInHeader(layout, source);
     const reader = await readerOf(text, layout, template, source, options);

@@ -111,3 +111,19 @@ test('the list is streamed, and so is a skipped list above the limit of an item'
   const items = readArray(source, { records: 'data', key: '{#row}', fromLine: 1 });
   for (const ordinal of [1, 2, 3]) assert.equal((await items.next()).value?.ordinal, ordinal);
 });
+
+test('a path that ends early names the member at which it ends', async () => {
+  const record = '{"domains":["a.example"],"name":"College","address":{"city":"Oslo"}}';
+  for (const [member, message] of [
+    ['domains.0', /"domains\.0", but "domains" is an array, and --key cannot select its elements/],
+    ['name.first', /but "name" is "College", not an object/],
+    ['address.zip', /but "address" has only "city"/],
+    ['address.city.name', /but "address\.city" is "Oslo", not an object/],
+  ] as const) {
+    const { code, err } = await dryRun(record, '--key', `{${member}}`);
+    assert.equal(code, 2);
+    assert.match(err, message);
+  }
+  const { err } = await dryRun(`{"rows":[${record}]}`, '--records', 'rows.domains.0', '--key', '{id}');
+  assert.match(err, /"domains" is an array, and --records cannot select its elements/);
+});
