@@ -101,7 +101,8 @@ function run(start: StartMessage): PluginRuntime {
 }
 
 // systemd sends its signal to every process of a service. The node ends this one after its last call.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
+// SIGUSR1 would open the debugger of Node.js.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1']) process.on(signal, () => undefined);
 startWatchdog(Number(process.argv[2]));
 preferForOomKiller();
 registerImportHook();

@@ -8,6 +8,8 @@ import { NO_STEPS } from '../base/clock-steps.js';
 import { useClockSteps } from './terminal/cluster-times.js';
 import { mayNameOptions } from '../server/config/option-names.js';
 import { AuthError } from '../client/errors.js';
+import { explainDeniedAccess } from '../platform/disk/denied-access.js';
+import { setSignalDefaults } from '../platform/process/signals.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
 import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.js';
@@ -412,9 +414,11 @@ function refuseForeign([first = '', second = '']: readonly string[], { environme
 
 /** Runs one command line (without node and script); resolves with the exit code. */
 export async function run(commandLine: readonly string[], streams: Terminal): Promise<number> {
+  if (streams.ownsProcess === true) setSignalDefaults();
   const terminal = guardTerminal(streams);
   let context: string | undefined;
   let hasTokenFile = false;
+  let dataDirs: string[] = [];
   try {
     checkArguments(commandLine, terminal);
     const words = inOrder(commandLine);
@@ -423,10 +427,13 @@ export async function run(commandLine: readonly string[], streams: Terminal): Pr
     program.hook('preAction', (_, command) => {
       context = command.getOptionValue('usedContext') as string | undefined;
       hasTokenFile = command.getOptionValueSource('tokenFile') === 'cli';
+      // `serve` also takes its directory from a file, so it explains the error itself.
+      if (command.name() !== 'serve') dataDirs = [command.getOptionValue('dataDir') ?? []].flat() as string[];
     });
     await program.parseAsync(words, { from: 'user' });
     return 0;
   } catch (error) {
+    explainDeniedAccess(error, dataDirs);
     // Commander has already printed what is wrong.
     const isReported = error instanceof ReportedError || (error instanceof Error && error.name === 'CommanderError');
     if (!isReported) say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(error)}`);

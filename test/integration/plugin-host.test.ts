@@ -65,6 +65,17 @@ test('plugins run without the variables of their node, print into its log, and e
   for (const pid of pids) assert.throws(() => process.kill(pid, 0), { code: 'ESRCH' });
 });
 
+test('SIGUSR1 opens no debugger in the process of a plugin', async (t) => {
+  const directory = temporaryDirectory(t);
+  const module = join(directory, 'plugin.mjs');
+  writeFileSync(module, "export default () => console.log('listeners:', process.listenerCount('SIGUSR1'));");
+  const node = await startServer(join(directory, 'data'), ['--plugin', `a=${module}`]);
+  afterwards(t, () => node.stop('SIGKILL'));
+  await until('the plugin runs', () => node.lines.some((line) => line.includes('listeners:')));
+  // Node.js opens its debugger only if the signal has no listener.
+  assert.match(node.lines.join('\n'), /listeners: 1/);
+});
+
 test('with TLS a plugin reaches its node, also if the certificate for clients has another authority and name', async (t) => {
   const [own, other] = [temporaryDirectory(t), temporaryDirectory(t)];
   for (const directory of [own, other]) {

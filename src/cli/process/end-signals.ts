@@ -1,3 +1,4 @@
+import { endSignals, endUnlessHandled } from '../../platform/process/signals.js';
 import type { Terminal } from '../terminal/output.js';
 
 /**
@@ -40,12 +41,13 @@ export function onEndSignals(
 export function beforeEndBySignal(before: () => Promise<void> | void): () => void {
   let end = (): void => undefined;
   const forget = onEndSignals(
-    ['SIGINT', 'SIGTERM', 'SIGHUP'],
+    endSignals(),
     (signal) => {
       end = () => {
         forget();
         // If another listener exists, it receives the signal now and decides whether the process ends.
         process.kill(process.pid, signal);
+        endUnlessHandled(signal);
       };
       const waiting = before();
       if (waiting === undefined) end();

@@ -6,13 +6,13 @@
 import { spawn } from 'node:child_process';
 import { CairnError } from '../../base/errors.js';
 import { newMark, ProcessTree } from '../child-processes/process-tree.js';
+import { endSignals, endUnlessHandled } from '../process/signals.js';
 
 export interface KeyCommandLimits {
   readonly timeoutMs: number;
   readonly maxBytes: number;
 }
 
-const END_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const KEPT_ERROR_CHARS = 4096;
 const MAX_QUOTED_CHARS = 300;
 /** A key as Cairn writes it, or in hex or base64. */
@@ -73,15 +73,15 @@ export async function runKeyCommand(command: string, flag: string, limits: KeyCo
 function beforeProcessEnds(before: () => void): () => void {
   const forget = (): void => {
     process.off('exit', before);
-    for (const signal of END_SIGNALS) process.off(signal, onSignal);
+    for (const signal of endSignals()) process.off(signal, onSignal);
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     before();
     forget();
-    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
+    endUnlessHandled(signal);
   };
   process.on('exit', before);
-  for (const signal of END_SIGNALS) process.on(signal, onSignal);
+  for (const signal of endSignals()) process.on(signal, onSignal);
   return forget;
 }
 

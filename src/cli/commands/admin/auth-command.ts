@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
+import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
 import { CairnError } from '../../../base/errors.js';
 import { AuthError } from '../../../client/errors.js';
 import * as calls from '../../../client/management/calls.js';
@@ -172,7 +172,7 @@ async function replaceKeys(terminal: Terminal, options: ManagementOptions & { re
 
 async function reset(terminal: Terminal, dataDir: string): Promise<void> {
   const { IDENTITY_FILE } = await import('../../../replication/cluster/members/node-identity.js');
-  if (!existsSync(path.join(dataDir, IDENTITY_FILE))) {
+  if (!new NodeSyncDisk().exists(path.join(dataDir, IDENTITY_FILE))) {
     throw new UsageError(`--data-dir: ${dataDir} is not the data directory of a node`);
   }
   const { DataDirectoryLock: Lock } = await import('../../../platform/disk/data-directory-lock.js');
@@ -182,7 +182,8 @@ async function reset(terminal: Terminal, dataDir: string): Promise<void> {
     lock = Lock.acquire(dataDir);
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
-    throw new UsageError(`${error.message}; the node must be stopped`, { cause: error });
+    const remedy = error.cause === undefined ? '; the node must be stopped' : '';
+    throw new UsageError(error.message + remedy, { cause: error });
   }
   try {
     say(terminal, `wrote ${AdminToken.reset(dataDir)}`);

@@ -6,6 +6,8 @@ import type { OptionDefinition } from '../../../server/config/option-definition.
 import { configWarnings, ignoredVariables, loadConfig } from '../../../server/config/load.js';
 import { environmentName } from '../../../server/config/option-names.js';
 import { machineLimits } from '../../../platform/process/machine-limits.js';
+import { usesTerminal } from '../../../platform/process/signals.js';
+import { explainDeniedAccess } from '../../../platform/disk/denied-access.js';
 import { findPluginModule } from '../../../platform/plugins/plugin-module.js';
 import { readNodeKeys } from '../../../platform/secrets/read-keys.js';
 import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
@@ -98,6 +100,8 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
     if (node?.isDiskHanging === true) {
       output.drain();
       process.kill(process.pid, 'SIGKILL');
+      // Linux ignores that signal if the node is PID 1 of a container.
+      process.abort();
     }
     process.exit(EXIT_CODES.error);
   };
@@ -110,7 +114,8 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
   // The handler is installed before the start, so that a signal during a long recovery does not kill the node.
   const signal = untilSignal(logger, environment[STOP_WITH_PARENT] !== undefined, endAtOnce);
   let isAuditLogRenamed = false;
-  if (config.auditLog !== '') {
+  // A node has read all its input by now, so it also outlives a terminal that has piped keys to it.
+  if (config.auditLog !== '' || !usesTerminal()) {
     process.on('SIGHUP', () => {
       isAuditLogRenamed = true;
       node?.reopenAuditLog();
@@ -133,6 +138,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
       isTerminal: process.stdout.isTTY,
     });
   } catch (error) {
+    explainDeniedAccess(error, [config.dataDir]);
     if (error !== stop.signal.reason) throw error;
     return logger.info('stopped');
   } finally {

@@ -8,6 +8,7 @@ import { Tally } from '../../../streams/backup/restore/tally.js';
 import type { CairnClient } from '../../../client/index.js';
 import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { withClient } from '../../connect/connection.js';
+import { endSignals } from '../../../platform/process/signals.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { openHome } from '../dev/playground/home.js';
@@ -120,7 +121,7 @@ async function withTemporaryNode(
   };
   process.once('exit', end);
   const stopListening = onEndSignals(
-    ['SIGINT', 'SIGTERM', 'SIGHUP'],
+    endSignals(),
     () => process.exit(1),
     () => process.exit(1),
   );

@@ -2,6 +2,7 @@ import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { Option, type Command } from 'commander';
 import type { HeldLock } from '../../../client/index.js';
+import { endSignals, hasControllingTerminal } from '../../../platform/process/signals.js';
 import { ChildCommand, codeOfSignal, CommandError } from '../../process/child-command.js';
 import { withClient } from '../../connect/connection.js';
 import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.js';
@@ -87,6 +88,8 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
     return supervise(terminal, child, signal, options);
   };
   for (const signal of FORWARDED) process.on(signal, onSignal);
+  // Under nohup, SIGHUP means that the terminal has closed. From a supervisor, it is meant for the command.
+  if (!endSignals().includes('SIGHUP') && hasControllingTerminal()) process.off('SIGHUP', onSignal);
   // Ctrl-Z does not reach a command in another session, which would go on while nothing renews the
   // lock.
   const suspend = (): void => {

@@ -3,6 +3,7 @@ import { shellWord } from '../../../base/shell-word.js';
 import { neverBlock, openLineOutput } from '../../../platform/process/line-output.js';
 import { commandName } from '../../command-name.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
+import { endSignals } from '../../../platform/process/signals.js';
 import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { colour, write, writeRows, type Terminal } from '../../terminal/output.js';
@@ -123,7 +124,7 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
   let isKilled = false;
   const interrupted = new Promise<void>((resolve) => {
     onEndSignals(
-      ['SIGINT', 'SIGTERM', 'SIGHUP'],
+      endSignals(),
       () => resolve(),
       () => {
         isKilled = true;

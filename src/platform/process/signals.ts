@@ -1,0 +1,59 @@
+/**
+ * The defaults of Node.js for signals do not suit a server or a long command. Node.js undoes what
+ * `nohup` has set, and opens its debugger on SIGUSR1, which other servers use to rotate their logs.
+ * And as process 1 of a container, a process ignores every signal that it does not handle.
+ */
+import { closeSync, constants as files, fstatSync, openSync, readFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import { isatty } from 'node:tty';
+
+const ignore = (): void => undefined;
+
+/** Must be called at the start, because a terminal that has closed is no longer recognised. */
+export function setSignalDefaults(): void {
+  process.on('SIGUSR1', ignore);
+  if (!usesTerminal() && !losesInputWithTerminal()) process.on('SIGHUP', ignore);
+  if (process.pid === 1) process.on('SIGINT', endUnlessHandled).on('SIGTERM', endUnlessHandled);
+}
+
+/** The signals that ask this process to end. */
+export function endSignals(): NodeJS.Signals[] {
+  return process.listeners('SIGHUP').includes(ignore) ? ['SIGINT', 'SIGTERM'] : ['SIGINT', 'SIGTERM', 'SIGHUP'];
+}
+
+/** Ends this process as the signal does, unless another listener takes the signal. */
+export function endUnlessHandled(signal: NodeJS.Signals): void {
+  if (process.listeners(signal).some((listener) => listener !== endUnlessHandled)) return;
+  process.kill(process.pid, signal);
+  // Only process 1 survives its own signal.
+  process.exit(128 + constants.signals[signal]);
+}
+
+/** False under `nohup`. Only on Linux does `nohup` also redirect standard input. */
+export function usesTerminal(): boolean {
+  return isatty(1) || isatty(2) || (process.platform === 'linux' && isatty(0));
+}
+
+/** True if the process was started in a terminal that is still open, whatever its standard streams are. */
+export function hasControllingTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', files.O_RDONLY | files.O_NONBLOCK));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * In `zcat FILE | cairn import -`, SIGHUP ends `zcat`, and the part that has arrived would pass for
+ * the whole input. That does not happen if the shell of the pipeline runs under `nohup`.
+ */
+function losesInputWithTerminal(): boolean {
+  if (!fstatSync(0).isFIFO() || !hasControllingTerminal()) return false;
+  try {
+    // SIGHUP is the lowest bit of this mask.
+    return !/^SigIgn:.*[13579bdf]$/m.test(readFileSync(`/proc/${process.ppid}/status`, 'latin1'));
+  } catch {
+    return true;
+  }
+}

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { SMALL, temporaryDirectory } from '../../integration/data-directory.js';
+import { CAIRN, FREE_PORTS, startServer } from '../../integration/server-process.js';
+
+const NOBODY = 65534;
+const AS_NOBODY = { uid: NOBODY, gid: NOBODY, encoding: 'utf8', timeout: 60_000 } as const;
+
+/** Returns a data directory of root, or skips the test and returns null. */
+async function directoryOfRoot(t: TestContext): Promise<string | null> {
+  if (spawnSync(process.execPath, ['--check', CAIRN], AS_NOBODY).status !== 0) {
+    t.skip('root, or a checkout that all users can read, is missing');
+    return null;
+  }
+  const folder = temporaryDirectory(t);
+  fs.chmodSync(folder, 0o755);
+  const directory = join(folder, 'data');
+  await (await startServer(directory, SMALL)).stop('SIGTERM');
+  return directory;
+}
+
+function errorOf(...words: string[]): string {
+  return spawnSync(process.execPath, [CAIRN, ...words], { ...AS_NOBODY, env: {} }).stderr;
+}
+
+function serveError(directory: string): string {
+  return errorOf('serve', '--data-dir', directory, ...FREE_PORTS, ...SMALL);
+}
+
+test('a data directory of another user is refused with its owner and the user of the process', async (t) => {
+  const directory = await directoryOfRoot(t);
+  if (directory === null) return;
+  const commands = [['salvage', `${directory}-saved`], ['auth', 'reset'], ['init']];
+  for (const error of [serveError(directory), ...commands.map((words) => errorOf(...words, '--data-dir', directory))]) {
+    assert.match(error, /data belongs to user 0 and has mode 700, and this process runs as user 65534\. .*chown -R/);
+  }
+});
+
+test('a file of another user inside the data directory is named', async (t) => {
+  const directory = await directoryOfRoot(t);
+  if (directory === null) return;
+  const segment = join('log', fs.readdirSync(join(directory, 'log')).sort()[0]!);
+  for (const name of ['LOCK', 'identity.json', 'CURRENT', 'log', segment]) {
+    spawnSync('chown', ['-R', String(NOBODY), directory]);
+    fs.chownSync(join(directory, name), 0, 0);
+    const error = serveError(directory);
+    assert.ok(error.includes(`${join(directory, name)} belongs to user 0`), `${name}: ${error}`);
+  }
+});
+
+test('no change of owner is advised for a folder above the data directory', async (t) => {
+  const directory = await directoryOfRoot(t);
+  if (directory === null) return;
+  assert.match(serveError(join(directory, 'new')), /data belongs to user 0 .* or use another --data-dir\n/);
+});
