@@ -1,3 +1,4 @@
+import { CairnError } from '../../../../base/errors.js';
 import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 
 export const MAX_NAMED_MEMBERS = 20;
@@ -36,4 +37,37 @@ export function onlyFields(names: readonly string[]): string {
   if (names.length === 0) return 'no fields';
   const shown = names.slice(0, MAX_NAMED_MEMBERS).map((name) => JSON.stringify(name.slice(0, 40)));
   return `only ${shown.join(', ')}${names.length > shown.length ? ', ...' : ''}`;
+}
+
+/**
+ * The names of its members as far as they can be read. `rest` follows it, and is null if it has no
+ * proper end.
+ */
+export function firstObject(json: Buffer): { names: string[]; rest: Buffer | null } {
+  const names: string[] = [];
+  try {
+    scanner.reset(json, 0, json.length);
+    scanner.enterObject();
+    while (scanner.nextMember()) {
+      names.push(scanner.name());
+      scanner.value();
+    }
+    return { names, rest: json.subarray(json.indexOf('}', scanner.valueEnd) + 1) };
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    return { names, rest: null };
+  }
+}
+
+/** The message for JSON that follows other text, such as a comment or a Markdown fence. Null for other files. */
+export function textBeforeJson(head: Buffer): string | null {
+  const text = head.toString();
+  const start = text.search(/^[ \t]*(?:\[\s*)?\{\s*"[^"\r\n]+"\s*:/m);
+  if (start <= 0) return null;
+  // A row of a table may begin with a cell of JSON, which other cells follow.
+  const { rest } = firstObject(Buffer.from(text.slice(text.indexOf('{', start))));
+  if (rest !== null && !/^\s*(?:[\r\n\]]|,\s*\{|$)/.test(rest.toString())) return null;
+  const line = text.slice(0, start).split(/\r\n?|\n/).length;
+  const first = JSON.stringify(/\S.{0,39}/.exec(text)![0]);
+  return `the JSON in line ${line} follows other text, ${first}. Remove all comments, titles and Markdown fences`;
 }

@@ -1,12 +1,11 @@
 /** Detects the format of a file from its first bytes. An ambiguous file is rejected with advice for both cases. */
-import { CairnError } from '../../../../base/errors.js';
-import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { CONSUL_MEMBERS } from './consul.js';
 import { ETCD_MEMBERS } from './etcd.js';
 import type { ReadOptions } from './format.js';
 import type { FormatName } from './formats.js';
 import { severalObjects } from './json-collections.js';
+import { firstObject } from './json-members.js';
 
 /** Holds a record of the default maximum size, and the beginning of the next record. */
 export const HEAD_BYTES = 2 << 20;
@@ -55,19 +54,6 @@ function formatOfOtherText(text: string): FormatName {
   throw new UsageError(`expected JSON objects, alone or in an array, found ${found}. --format names the format`);
 }
 
-/** The message for JSON that follows other text, such as a comment or a Markdown fence. Null for other files. */
-export function textBeforeJson(head: Buffer): string | null {
-  const text = head.toString();
-  const start = text.search(/^[ \t]*(?:\[\s*)?\{\s*"[^"\r\n]+"\s*:/m);
-  if (start <= 0) return null;
-  // A row of a table may begin with a cell of JSON, which other cells follow.
-  const { rest } = firstObject(Buffer.from(text.slice(text.indexOf('{', start))));
-  if (rest !== null && !/^\s*(?:[\r\n\]]|,\s*\{|$)/.test(rest.toString())) return null;
-  const line = text.slice(0, start).split(/\r\n?|\n/).length;
-  const first = JSON.stringify(/\S.{0,39}/.exec(text)![0]);
-  return `the JSON in line ${line} follows other text, ${first}. Remove all comments, titles and Markdown fences`;
-}
-
 function formatOfArray(json: Buffer): FormatName {
   const { names } = firstObject(json.subarray(1));
   return names.includes('flags') && names.every((name) => CONSUL_MEMBERS.has(name)) ? 'consul' : 'array';
@@ -89,25 +75,4 @@ function formatOfObject(json: Buffer, text: string): FormatName {
   if (more === '') return 'object';
   if (HAS_OPERATION_LINE.test(more)) return 'lines';
   throw severalObjects(text.slice(0, -more.length).split(/\r\n?|\n/).length);
-}
-
-/**
- * The names of its members as far as they can be read. `rest` follows it, and is null if it has no
- * proper end.
- */
-export function firstObject(json: Buffer): { names: string[]; rest: Buffer | null } {
-  const scanner = new JsonScanner();
-  const names: string[] = [];
-  try {
-    scanner.reset(json, 0, json.length);
-    scanner.enterObject();
-    while (scanner.nextMember()) {
-      names.push(scanner.name());
-      scanner.value();
-    }
-    return { names, rest: json.subarray(json.indexOf('}', scanner.valueEnd) + 1) };
-  } catch (error) {
-    if (!(error instanceof CairnError)) throw error;
-    return { names, rest: null };
-  }
 }

@@ -19,7 +19,7 @@ import {
   type FromRow,
   type RowReader,
 } from './table-rows.js';
-import { textBeforeJson } from './recognise.js';
+import { textBeforeJson } from './json-members.js';
 import { hasApostrophe } from '../table/cells.js';
 import { columnPaths } from './column-paths.js';
 

@@ -8,7 +8,8 @@ import { printable } from '../../../terminal/output.js';
 import type { ReadOptions } from './format.js';
 import type { FormatName } from './formats.js';
 import { KeyTemplate } from './key-template.js';
-import { firstObject, HEAD_BYTES, KEY_MEMBERS } from './recognise.js';
+import { firstObject } from './json-members.js';
+import { HEAD_BYTES, KEY_MEMBERS } from './recognise.js';
 import { MAX_LIST_DEPTH } from './record-lists.js';
 
 interface List {
