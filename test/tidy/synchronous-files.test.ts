@@ -32,6 +32,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'they run while the node starts, or reopens after a split': [
     'main',
     'platform/child-processes/process-list',
+    'platform/disk/denied-access',
     'platform/http/console-folder',
     'platform/http/uws-library',
     'platform/network/certificates',
@@ -39,6 +40,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'platform/process/allocator',
     'platform/process/machine-limits',
     'platform/process/optional-package',
+    'platform/process/signals',
     'platform/secrets/password-file',
     'platform/secrets/read-keys',
     'platform/secrets/token-file',
