@@ -52,6 +52,8 @@ export class StandingChecks {
     this.#checks = [() => availability.look(), () => members.look(), () => bounds.look(), () => deferred.look()];
     const changes = new LeaderChanges(health, nowMs);
     cluster.watchElections((election) => {
+      // A leader may be killed, restart and be replaced between two checks.
+      health.look();
       if (!this.#isOver) this.#failOn(changes.elected(election));
     });
     this.#scheduleChecks();
