@@ -101,7 +101,7 @@ test('Rule evaluate-and-append-at-once: the overlay dies with its term, and what
   const { index, term, revision } = writer.entries[0]!;
   // An entry of another leader replaced it.
   group.applied({ index, term: term + 1, revision: revision + 1, kind: 'noop', data: NO_DATA });
-  assert.deepEqual(answers, ['unavailable']);
+  assert.deepEqual(answers, ['not_leader']);
   assert.equal(writer.find('a', hashOf), null);
 });
 
@@ -114,7 +114,7 @@ test('Rule evaluate-and-append-at-once: writes of an earlier term are no state o
   assert.equal(writer.find('c', hashOf), 3);
   const { index, term, revision } = writer.entries[0]!;
   group.applied({ index, term: term + 1, revision: revision + 1, kind: 'noop', data: NO_DATA });
-  assert.deepEqual(answers, ['unavailable', 'unavailable', 'unavailable']);
+  assert.deepEqual(answers, ['not_leader', 'not_leader', 'not_leader']);
   assert.equal(writer.find('c', hashOf), null);
 });
 
