@@ -186,7 +186,7 @@ export async function startNode(
     const parts = { config, machine, ports, tls, executor, descriptors, memory, gate, metrics, open };
     node = await openReopeningNode(parts, onFatal, {
       ...options,
-      isDirectoryInPlace: () => lock.isInPlace,
+      isDirectoryInPlace: () => lock.isInPlace(),
       stopSignal,
       clientPort: () => clients?.clientPort ?? 0,
       servedRequests: () => metrics.traffic.series,

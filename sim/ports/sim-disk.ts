@@ -566,6 +566,12 @@ class SimDiskFile implements DiskFile {
     return this.#core.later(() => this.#core.size(this.#handle));
   }
 
+  isInPlace(): Promise<boolean> {
+    const { path, file } = this.#handle;
+    const core = this.#core;
+    return core.later(() => core.exists(path) && core.tree.file(path, 'stat') === file);
+  }
+
   truncate(sizeBytes: number): Promise<void> {
     return this.#core.later(() => this.#core.truncate(this.#handle, sizeBytes));
   }

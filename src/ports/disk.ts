@@ -79,6 +79,8 @@ export interface DiskFile {
   write(source: Uint8Array, offset: number): Promise<number>;
   sync(): Promise<void>;
   size(): Promise<number>;
+  /** False if `path` leads to another file or to none, because somebody has deleted, replaced or moved this file. */
+  isInPlace(): Promise<boolean>;
   truncate(sizeBytes: number): Promise<void>;
   close(): Promise<void>;
 }

@@ -25,6 +25,8 @@ export function asAsynchronous(disk: Disk): DiskUnderTest {
           write: (source, offset) => attempt(() => file.write(source, offset)),
           sync: () => attempt(() => file.sync()),
           size: () => attempt(() => file.size()),
+          // A blocking file has no such call.
+          isInPlace: () => Promise.resolve(true),
           truncate: (sizeBytes) => attempt(() => file.truncate(sizeBytes)),
           close: () => attempt(() => file.close()),
         };

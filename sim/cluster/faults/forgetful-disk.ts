@@ -1,3 +1,4 @@
+import type { SimDisk } from '../../ports/sim-disk.js';
 import type { Prng } from '../../prng.js';
 import type { Host } from '../host.js';
 import type { SimCluster } from '../sim-cluster.js';
@@ -29,7 +30,8 @@ async function areSoonKnown(cluster: SimCluster, promises: Promises): Promise<bo
 
 /**
  * Damages the last record of a log while its node is down. This looks like a write that a crash
- * tore. So the node has lost what it acknowledged last, and can't know it.
+ * tore. So the node has lost what it acknowledged last, and can't know it. Or the whole newest segment is deleted,
+ * which the node notices (rule lost-end-is-damage).
  */
 export const loseTail: Inflict = (cluster, prng) => {
   const host = forgetful(cluster, prng);
@@ -40,18 +42,25 @@ export const loseTail: Inflict = (cluster, prng) => {
   return async () => {
     const isHarmless = await areSoonKnown(cluster, promises);
     // Another fault may have restarted the node.
-    if (
-      isHarmless &&
-      host.machine === machine &&
-      host.isDown &&
-      FlippedRecord.in(machine.disk, prng, 'tail') !== null
-    ) {
-      cluster.forgot(promises);
-      cluster.reached.count('logs that lost their tail');
+    if (isHarmless && host.machine === machine && host.isDown) {
+      const isDeleted = prng.chance(0.5) && host.flipped === null && deleteNewestSegment(machine.disk);
+      if (isDeleted || FlippedRecord.in(machine.disk, prng, 'tail') !== null) {
+        cluster.forgot(promises);
+        cluster.reached.count(isDeleted ? 'logs that lost their newest segment' : 'logs that lost their tail');
+      }
     }
     await restart(cluster, host);
   };
 };
+
+/** Returns false if the marker lags, or if no other segment would remain. */
+export function deleteNewestSegment(disk: SimDisk): boolean {
+  const segments = disk.paths().filter((path) => path.endsWith('.log'));
+  const newest = segments.toSorted().at(-1)!;
+  if (segments.length < 2 || !disk.blocking.exists(newest.replace(/log$/, 'newest'))) return false;
+  disk.blocking.remove(newest);
+  return true;
+}
 
 /** Rolls a machine's disk back to an earlier state, like restoring the snapshot of a virtual machine. */
 export const setDiskBack: Inflict = (cluster, prng) => {

@@ -204,6 +204,7 @@ export class NodeService implements LocalService {
     const led = this.#groups.filter((group) => group.isServing).length;
     const isLed = !this.isCutOff;
     const { missingMembers } = this.#host;
+    const { lostFile } = this.#host.proposing;
     const accessProblem = this.#options.accessProblem();
     const leaders =
       missingMembers.length > 0
@@ -212,7 +213,7 @@ export class NodeService implements LocalService {
           ? `${leaderless} ${leaderless === 1 ? 'partition has' : 'partitions have'} no leader`
           : `leads ${led} of ${this.#groups.length} ${this.#groups.length === 1 ? 'partition' : 'partitions'}`;
     return {
-      ready: !this.#draining && isLed && accessProblem === null,
+      ready: !this.#draining && isLed && accessProblem === null && lostFile === null,
       connectionProblem: this.#options.connectionProblem?.() ?? null,
       laggingReplicas: this.#host.catchUp.laggingCount,
       checks: [
@@ -220,6 +221,7 @@ export class NodeService implements LocalService {
         { name: 'leaders', ok: isLed, detail: leaders },
         { name: 'writes', ok: refusal === null, detail: refusal?.message ?? 'accepted' },
         { name: 'rights', ok: accessProblem === null, detail: accessProblem?.message ?? 'known' },
+        { name: 'files', ok: lostFile === null, detail: lostFile?.message ?? 'in place' },
       ],
     };
   }

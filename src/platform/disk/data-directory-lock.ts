@@ -3,57 +3,56 @@ import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { requireNative } from '../../base/native-module.js';
 import { makeDirectoryDurablySync } from '../../ports/file-io.js';
-import { NodeSyncDisk } from './node-disk.js';
+import { isOpenAt, NodeSyncDisk } from './node-disk.js';
 
 const { tryLock } = requireNative('fs-native-extensions') as typeof import('fs-native-extensions');
 const LOCK_FILE = 'LOCK';
+/** Operators take LOCK for a leftover, and remove it. The lock on this file still keeps a second process out. */
+const OWNER_FILE = 'cairn.owner';
 /** Enough for a process id and a newline. */
 const HOLDER_BYTES = 32;
 
 /**
- * An exclusive lock on a data directory. The kernel holds it on an open file, so it ends with the
- * process, however that dies. The file has the holder's process id, for the error message.
+ * An exclusive lock on a data directory. The kernel holds it on open files, so it ends with the
+ * process, however that dies. The files have the holder's process id, for the error message.
  */
 export class DataDirectoryLock {
-  #descriptor: number;
   readonly #directory: string;
-  readonly #inodes: string;
+  /** The descriptors of the directory and its lock files, by path. */
+  readonly #descriptors = new Map<string, number>();
 
-  private constructor(descriptor: number, directory: string) {
-    this.#descriptor = descriptor;
+  private constructor(directory: string) {
     this.#directory = directory;
-    this.#inodes = inodesOf(directory);
   }
 
-  /** False if the path leads to another directory or lock file than at the start, or if the lock is released. */
-  get isInPlace(): boolean {
-    return this.#descriptor >= 0 && inodesOf(this.#directory) === this.#inodes;
+  /**
+   * False if the path leads to another directory or LOCK than at the start, or if the lock is released. A copy with hard
+   * links has the same LOCK, and a directory that was emptied and refilled is the same directory.
+   */
+  async isInPlace(): Promise<boolean> {
+    for (const name of [this.#directory, path.join(this.#directory, LOCK_FILE)]) {
+      const descriptor = this.#descriptors.get(name);
+      if (descriptor === undefined || !(await isOpenAt(descriptor, name))) return false;
+    }
+    return true;
   }
 
   /** Makes a missing directory. A `configuration` error when another process holds the lock. */
   static acquire(directory: string): DataDirectoryLock {
-    const file = path.join(directory, LOCK_FILE);
-    let descriptor: number;
+    const lock = new DataDirectoryLock(directory);
     try {
       makeDirectoryDurablySync(new NodeSyncDisk(), directory);
-      descriptor = fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o640);
+      lock.#open(directory, fs.constants.O_RDONLY);
+      lock.#take(LOCK_FILE);
+      lock.#take(OWNER_FILE);
+      return lock;
     } catch (error) {
-      const { message } = error as Error;
-      throw new CairnError('configuration', `data directory ${directory} can't be used: ${message}`, { cause: error });
-    }
-    try {
-      if (!tryLock(descriptor)) {
-        // Readers do not write their process id.
-        const holder = tryLock(descriptor, { shared: true }) ? '`cairn salvage`' : holderOf(descriptor);
-        throw new CairnError('configuration', `data directory ${directory} is in use by ${holder}`);
-      }
-      writeHolder(descriptor);
-      return new DataDirectoryLock(descriptor, directory);
-    } catch (error) {
-      fs.closeSync(descriptor);
+      // LOCK suffices if only the second file cannot be opened, for example on a full disk.
+      if (lock.#descriptors.size === 2 && !(error instanceof CairnError)) return lock;
+      lock.release();
       if (error instanceof CairnError) throw error;
       const { message } = error as Error;
-      throw new CairnError('configuration', `${file} can't be locked: ${message}`, { cause: error });
+      throw new CairnError('configuration', `data directory ${directory} can't be used: ${message}`, { cause: error });
     }
   }
 
@@ -62,13 +61,18 @@ export class DataDirectoryLock {
    * null for a directory without a lock file. Throws `configuration` if a node is running.
    */
   static acquireForReading(directory: string): DataDirectoryLock | null {
-    const file = path.join(directory, LOCK_FILE);
-    if (!fs.existsSync(file)) return null;
-    const lock = new DataDirectoryLock(fs.openSync(file, 'r'), directory);
+    const files = [LOCK_FILE, OWNER_FILE]
+      .map((name) => path.join(directory, name))
+      .filter((file) => fs.existsSync(file));
+    const lock = new DataDirectoryLock(directory);
     try {
-      if (tryLock(lock.#descriptor, { shared: true })) return lock;
-      const problem = `data directory ${directory} is in use by ${holderOf(lock.#descriptor)}`;
-      throw new CairnError('configuration', `${problem}; stop that node first`);
+      for (const file of files) {
+        const descriptor = lock.#open(file, fs.constants.O_RDONLY);
+        if (tryLock(descriptor, { shared: true })) continue;
+        const problem = `data directory ${directory} is in use by ${holderOf(descriptor)}`;
+        throw new CairnError('configuration', `${problem}; stop that node first`);
+      }
+      return files.length === 0 ? null : lock;
     } catch (error) {
       lock.release();
       throw error;
@@ -76,22 +80,36 @@ export class DataDirectoryLock {
   }
 
   /**
-   * Releases the lock; a second call has no effect. The file stays: removing it would race with the
+   * Releases the lock; a second call has no effect. The files stay: removing them would race with the
    * next holder.
    */
   release(): void {
-    if (this.#descriptor < 0) return;
-    fs.closeSync(this.#descriptor);
-    this.#descriptor = -1;
+    for (const descriptor of this.#descriptors.values()) fs.closeSync(descriptor);
+    this.#descriptors.clear();
+  }
+
+  #open(file: string, flags: number): number {
+    const descriptor = fs.openSync(file, flags, 0o640);
+    this.#descriptors.set(file, descriptor);
+    return descriptor;
+  }
+
+  #take(name: string): void {
+    const file = path.join(this.#directory, name);
+    const descriptor = this.#open(file, fs.constants.O_RDWR | fs.constants.O_CREAT);
+    if (lockOrThrow(descriptor, file)) return writeHolder(descriptor);
+    // Readers do not write their process id.
+    const holder = tryLock(descriptor, { shared: true }) ? '`cairn salvage`' : holderOf(descriptor);
+    throw new CairnError('configuration', `data directory ${this.#directory} is in use by ${holder}`);
   }
 }
 
-/** A copy with hard links has the same lock file, and a directory that was emptied and refilled has the same inode. */
-function inodesOf(directory: string): string {
-  return [directory, path.join(directory, LOCK_FILE)]
-    .map((name) => fs.statSync(name, { bigint: true, throwIfNoEntry: false }))
-    .map((stats) => `${stats?.dev}:${stats?.ino}`)
-    .join();
+function lockOrThrow(descriptor: number, file: string): boolean {
+  try {
+    return tryLock(descriptor);
+  } catch (error) {
+    throw new CairnError('configuration', `${file} can't be locked: ${(error as Error).message}`, { cause: error });
+  }
 }
 
 /** Overwrites before it truncates, because a full disk may not give the file's block back. */

@@ -3,6 +3,7 @@
 // their owner, and waits when the process is out of descriptors.
 
 import fs from 'node:fs';
+import { promisify } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../../ports/disk.js';
 import { diskSpace, diskSpaceSync } from './disk-space.js';
@@ -353,6 +354,18 @@ export class NodeDisk implements Disk {
   }
 }
 
+/** Both inode numbers are read now, because overlayfs and FUSE keep the number of a file only while it is open. */
+export async function isOpenAt(descriptor: number, path: string): Promise<boolean> {
+  const open = await promisify(fs.fstat)(descriptor, { bigint: true });
+  try {
+    const named = await fs.promises.stat(path, { bigint: true });
+    return named.dev === open.dev && named.ino === open.ino;
+  } catch (error) {
+    if (meansAbsent(error as NodeJS.ErrnoException)) return false;
+    throw error;
+  }
+}
+
 class NodeDiskFile implements DiskFile {
   readonly path: string;
   readonly #syncsAfterWrite: boolean;
@@ -385,6 +398,15 @@ class NodeDiskFile implements DiskFile {
   async size(): Promise<number> {
     const stats = await this.#completion<fs.Stats>('stat', (descriptor, settle) => fs.fstat(descriptor, settle));
     return stats.size;
+  }
+
+  isInPlace(): Promise<boolean> {
+    return this.#completion<boolean>('stat', (descriptor, settle) => {
+      isOpenAt(descriptor, this.path).then(
+        (isSame) => settle(null, isSame),
+        (error: NodeJS.ErrnoException) => settle(error, false),
+      );
+    });
   }
 
   truncate(sizeBytes: number): Promise<void> {

@@ -231,6 +231,7 @@ export class GroupHost {
 
   /** Whether this node has no room for more entries. Leaders send them again. */
   #isBehind(group: Group): boolean {
+    if (this.proposing.lostFile !== null) return true;
     const backlogBytes = this.#loop.persisting.backlogBytes + this.#loop.applying.backlogBytes;
     if (backlogBytes > MAX_BACKLOG_BYTES || !this.#engine.hasRoomBeyond(backlogBytes)) return true;
     if (this.#engine.pressure !== 'stop') return false;

@@ -151,7 +151,9 @@ export async function openServiceLayer(
   const integrity = new Integrity({
     ...context,
     damage: local.engine.damage,
-    isDirectoryInPlace: options.isDirectoryInPlace ?? (() => true),
+    isDirectoryInPlace: options.isDirectoryInPlace ?? (() => Promise.resolve(true)),
+    log: local.log,
+    replaceLog: local.replaceLog,
     passMs: options.tuning?.scrubPassMs,
     pageBytes: options.tuning?.replicaReads?.pageBytes,
     onFatal: options.onFatal,

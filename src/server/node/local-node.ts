@@ -78,6 +78,9 @@ const LITTLE_MEMORY_SHARE = 1 / 4;
 const START_REVIEW_MS = 1000;
 /** The time for a reopening, and for the requests that have waited for it. */
 const REOPENING_MS = 4000;
+const LOST_END =
+  'the newest segment of the write-ahead log is missing, so this node waits until the other nodes have repaired it. ' +
+  'If most nodes lack theirs, stop all nodes, and accept the loss with `cairn salvage` or restore a backup';
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
 export const MAX_ENTRY_BYTES: number = 17 << 20;
@@ -165,6 +168,8 @@ export interface LocalNode {
   readonly isDiskHanging: boolean;
   /** Merges all tables, and replaces the manifest and the log. Resolves to false if an old file of those two remains. */
   compact(): Promise<boolean>;
+  /** Moves what the log must keep into tables and new segments. Resolves to false if an old segment remains. */
+  readonly replaceLog: () => Promise<boolean>;
   /** Finishes what was accepted, then closes all files. */
   close(): Promise<void>;
 }
@@ -230,7 +235,9 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
       logRelease: parts.logRelease!,
       intervalMs: rotationMs,
     });
+    const replaceLog = (): Promise<boolean> => parts.logRelease!.erase(options.onFatal);
     return {
+      replaceLog,
       identity: bound,
       engine,
       log,
@@ -255,7 +262,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
             () => true,
             () => false,
           );
-        return (await parts.logRelease!.erase(options.onFatal)) && isRewritten;
+        return (await replaceLog()) && isRewritten;
       },
       async close() {
         garbage.cancel();
@@ -371,6 +378,15 @@ function openLog(
       // The log keeps as many spares as one flush may release. The next memtable will need them.
       maxSpareCount: 1 + Math.round(memtableSizeBytes / logSegmentSizeBytes),
       isRepairable,
+      onLostEnd: ({ message }) => {
+        logger.error({ damage: message }, LOST_END);
+        replay.lostEnd(clock.wallMs());
+        Repairs.open(
+          options.disk,
+          options.dataDir,
+          replay.result().map(({ raft }) => raft),
+        );
+      },
       ...options.tuning,
       onDurable: (sequence) => parts.host?.durable(sequence),
       space: engine.space,
@@ -446,7 +462,7 @@ function openGroups(options: LocalNodeOptions, parts: Parts, open: OpenParts): G
   const openCore = coreFactory(options, parts, revisionClock, pacing, options.identity.partitions);
   const limitFactor = partitionLimitFactor(options.identity.partitions);
   const groups = recovered.map((start) => {
-    const raft = openCore({ ...start.raft, ...repairs.boundOf(start.raft.group) });
+    const raft = openCore(repairs.bounded(start.raft));
     return new Group(start.raft.group, { ...start, raft, limitFactor });
   });
   parts.groups = groups;

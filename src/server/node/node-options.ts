@@ -84,7 +84,7 @@ export interface NodeOptions
   /** Returns why the ports refuse new connections, or null. */
   readonly connectionProblem?: () => string | null;
   /** Returns false if `dataDir` is no longer the directory that the process has locked. */
-  readonly isDirectoryInPlace?: () => boolean;
+  readonly isDirectoryInPlace?: () => Promise<boolean>;
   /** Sizes that users have no option for; the simulator makes them tiny. */
   readonly tuning?: LocalNodeOptions['tuning'] & {
     readonly peers?: Partial<PeerLimits>;

@@ -161,6 +161,7 @@ async function startServices(
   if (await joinIfUnusedFounder(options, local, links)) options.onReopen();
   else await listen(options, links, host, cluster.membership, onMemberCall);
   void services.integrity.scrub.start();
+  services.integrity.files.start();
   const campaigns = finished && campaignAfterSplit(host, options.clock, finished.leadsMeta === true);
   late.splits = splits;
   known.onSplit = () => splits.participant.splitElsewhere();

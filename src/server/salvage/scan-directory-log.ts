@@ -17,5 +17,5 @@ export interface DirectoryFiles {
 export function scanLog({ disk, path, identity, keyring }: DirectoryFiles, sink: LogScanSink): number {
   const log = { disk: disk.blocking, directory: logDirectory(path), logId: Buffer.from(identity.logId, 'hex') };
   const scan = new LogScan({ ...log, keyring, hasSummaries: !isOfFormat1(identity) }, sink);
-  return scan.run(logFiles(disk.blocking, path, 'segment'));
+  return scan.run(logFiles(disk.blocking, path, 'segment'), logFiles(disk.blocking, path, 'marker').at(-1));
 }

@@ -500,16 +500,32 @@ export class Engine {
     return this.#versions.findManifestDamage();
   }
 
-  /** The path of a current table whose file is missing, or null. */
-  async findMissingTable(): Promise<string | null> {
+  isManifestInPlace(): Promise<boolean> {
+    return this.#versions.isManifestInPlace();
+  }
+
+  /** The current tables whose files are missing. A table is open unless it was already lost at the start. */
+  async findMissingTables(): Promise<{ fileNumber: number; path: string; isOpen: boolean }[]> {
     const { disk } = this.#options;
     const { tablesDirectory: tables, store } = this.#parts.files;
     // Without the pin, a table that a compaction removes meanwhile would count as missing.
     const view = this.#versions.pin();
     const names = await disk.list(tables).finally(() => this.#versions.unpin(view));
     const present = new Set(names.map((name) => `${tables}/${name}`));
-    const paths = view.version.levels.flat().map(({ fileNumber }) => store.path(fileNumber));
-    return paths.find((path) => !present.has(path)) ?? null;
+    const all = view.version.levels.flat().map(({ fileNumber }) => ({ fileNumber, path: store.path(fileNumber) }));
+    const missing = all.filter(({ path }) => !present.has(path));
+    return missing.map((table) => ({ ...table, isOpen: !store.lostTables.has(table.fileNumber) }));
+  }
+
+  /** Writes a deleted table again from its open file. */
+  async restoreTable(fileNumber: number): Promise<void> {
+    const view = this.#versions.pin();
+    try {
+      const table = view.levels.flat().find(({ file }) => file.fileNumber === fileNumber);
+      if (table !== undefined) await this.#parts.files.store.restore(table);
+    } finally {
+      this.#versions.unpin(view);
+    }
   }
 
   /** See `VersionSet.rewriteManifest`. */

@@ -2,7 +2,7 @@
  * The files in the log's directory, see FORMAT.md. The names of `unfinished` ones end in `.new`. Only releases up to
  * 0.5.0 write a `reserve`.
  */
-export type LogFileKind = 'segment' | 'spare' | 'reserve' | 'unfinished';
+export type LogFileKind = 'segment' | 'spare' | 'reserve' | 'unfinished' | 'marker';
 
 export interface LogFileName {
   readonly kind: LogFileKind;
@@ -10,12 +10,13 @@ export interface LogFileName {
 }
 
 const DIGITS = 6;
-const PATTERN = /^(\d{6,15})\.(log|spare|reserve|new)$/;
+const PATTERN = /^(\d{6,15})\.(log|spare|reserve|new|newest)$/;
 const KINDS: Readonly<Record<string, LogFileKind>> = {
   log: 'segment',
   spare: 'spare',
   reserve: 'reserve',
   new: 'unfinished',
+  newest: 'marker',
 };
 
 function path(directory: string, number: number, extension: string): string {
@@ -30,6 +31,9 @@ export function sparePath(directory: string, number: number): string {
 }
 export function unfinishedPath(directory: string, number: number): string {
   return path(directory, number, 'new');
+}
+export function markerPath(directory: string, segment: number): string {
+  return path(directory, segment, 'newest');
 }
 
 /** Null for any other name. */

@@ -58,6 +58,11 @@ export interface LogOptions {
   /** Called by the event loop when everything up to the sequence is on disk. The numbers rise. */
   readonly onDurable: (sequence: number) => void;
   /** Called once: nothing more becomes durable, and the process must end. */
+  /**
+   * Called if the newest segment of a repairable log is missing, before any file changes. A new segment hides the loss,
+   * so the callback must record it durably. Without the callback, the log does not open.
+   */
+  readonly onLostEnd?: ((loss: Error) => void) | undefined;
   readonly onFatal: (error: Error) => void;
   /** Called when `admission` may have changed. */
   readonly onAdmission?: () => void;

@@ -12,6 +12,7 @@ import { Keyring } from '../../encoding/codec/keyring.js';
 import type { Timer } from '../../ports/clock.js';
 import type { LogWriter } from '../../ports/log-writer.js';
 import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.js';
+import { segmentPath } from './file-names.js';
 import {
   alignUp,
   CHANGED_VOTE,
@@ -132,7 +133,7 @@ export class Log {
     const sizes = logSizes(options);
     const { disk, directory, random, expectedLogId = null, space = new DiskSpace({ disk, directory }) } = options;
     const keyring = new Keyring(options.keys);
-    const known = { expectedLogId, closedLogEnd: options.closedLogEnd };
+    const known = { expectedLogId, closedLogEnd: options.closedLogEnd, onLostEnd: options.onLostEnd };
     const started = startLog({ ...sizes, ...known, disk: disk.blocking, space, directory, random, keyring }, sink);
     return new Log(options, sizes, space, keyring, started);
   }
@@ -416,6 +417,12 @@ export class Log {
     return this.#segments.current.number;
   }
 
+  /** The segments whose files must exist: they are not released, and the writer has begun them. */
+  get segmentPaths(): string[] {
+    const begun = this.#segments.kept.filter(({ headerSequence }) => headerSequence <= this.#ring.durable);
+    return begun.map(({ number }) => segmentPath(this.#options.directory, number));
+  }
+
   get end(): LogEnd {
     const { number, end } = this.#segments.current;
     return { number, end };
@@ -646,6 +653,7 @@ export class Log {
     this.#ring.publish(at, SEGMENT_HEADER_BYTES, spare.number);
     this.#boundChanged = false;
     this.#segments.begin(spare);
+    this.#segments.current.headerSequence = this.#ring.published;
   }
 
   #refuseForSpare(recordBytes: number): false {

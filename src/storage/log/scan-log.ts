@@ -48,8 +48,11 @@ export class LogScan {
     this.#seed = format.checksumSeed(options.logId);
   }
 
-  /** `segments` has the numbers in the directory, ascending. Returns the position behind the last valid record. */
-  run(segments: readonly number[]): number {
+  /**
+   * `segments` has the numbers in the directory, ascending. `marked` is the number of the newest segment, or 0
+   * if no marker tells it. Returns the position behind the last valid record.
+   */
+  run(segments: readonly number[], marked = 0): number {
     const { directory } = this.#options;
     if (segments.length === 0) this.#damaged(directory, 'all log segments are missing');
     for (const [i, number] of segments.entries()) {
@@ -58,6 +61,7 @@ export class LogScan {
       if (next !== undefined && next !== number + 1)
         this.#damaged(segmentPath(directory, number + 1), 'the file is missing');
     }
+    if (marked > (segments.at(-1) ?? Infinity)) this.#damaged(segmentPath(directory, marked), 'the file is missing');
     if (this.#isAfterDamage) this.#sink.lost(null);
     return this.#position;
   }

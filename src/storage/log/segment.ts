@@ -26,6 +26,8 @@ export class Segment {
    * Recovery then needs the previous segment to know the count of vote changes before the damage.
    */
   beginsDamaged = false;
+  /** The file has the segment's name once this sequence of the log's ring is durable. */
+  headerSequence = 0;
   readonly #ranges = new Map<number, ReplicaRange>();
   #last: ReplicaRange | null = null;
 

@@ -315,14 +315,14 @@ export class Spares {
   }
 }
 
-/** Resolves to false if the file was removed, because the file system had no space for its new name. */
+/** Resolves to false if the file is gone: somebody has deleted it, or the file system had no space for its new name. */
 async function renameOrRemove(disk: Disk, from: string, to: string): Promise<boolean> {
   try {
     await disk.rename(from, to);
     return true;
   } catch (error) {
-    if (!isOutOfSpace(error)) throw error;
-    await disk.remove(from);
+    if (isOutOfSpace(error)) await disk.remove(from);
+    else if (await disk.exists(from)) throw error;
     return false;
   }
 }

@@ -15,6 +15,8 @@ import {
   RECORD_ALIGNMENT_BYTES,
   writeSegmentHeader,
 } from './format.js';
+import type { LogOptions } from './log-options.js';
+import { moveMarker } from './newest-marker.js';
 import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
 import { type LogEnd, Segment } from './segment.js';
 import { hasOnlyKey } from './spare-keys.js';
@@ -49,6 +51,8 @@ interface LogFiles {
   /** The paths of files that can't become a segment. */
   readonly unusable: string[];
   nextSpareNumber: number;
+  /** The highest segment number that a marker names, or 0. */
+  marked: number;
 }
 
 export interface StartOptions extends SegmentSizing {
@@ -60,6 +64,7 @@ export interface StartOptions extends SegmentSizing {
   readonly closedLogEnd: LogEnd | undefined;
   readonly isRepairable: boolean;
   readonly maxContentsBytes: number;
+  readonly onLostEnd?: LogOptions['onLostEnd'];
 }
 
 /**
@@ -75,6 +80,11 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   }
   const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
   const position = endPosition(recovered.segments.at(-1) ?? { number: 0, end: 0 });
+  if (files.marked > (files.segments.at(-1) ?? Infinity)) {
+    const loss = new CorruptionError(segmentPath(directory, files.marked), 'the newest segment of the log', 'no file');
+    if (!options.isRepairable || options.onLostEnd === undefined) throw loss;
+    options.onLostEnd(loss);
+  }
   // Nothing changes before this line, so a start without the right keys leaves the log as it is.
   // An exhausted disk may not give freed blocks back, so one of these files can become the new segment.
   const isExhausted = options.space.freeBytesSync(directory) === 0;
@@ -89,6 +99,7 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   }
   const { path, isShortOfSpace } = takeFile(options, files, recovered.segments, leftover);
   const current = beginSegment(options, path, recovered, logId);
+  moveMarker(disk, directory, files.marked, current.number);
   const previous = recovered.segments.at(-1) ?? null;
   // Clients wait for a reopening. A truncation would delay them, and so would filling a spare in place of this file.
   const isReopening = options.closedLogEnd !== undefined;
@@ -114,15 +125,14 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
 
 function listFiles(options: StartOptions): LogFiles {
   const { disk, directory } = options;
-  const files: LogFiles = { segments: [], spares: [], unusable: [], nextSpareNumber: 1 };
+  const files: LogFiles = { segments: [], spares: [], unusable: [], nextSpareNumber: 1, marked: 0 };
   for (const name of disk.list(directory)) {
     const parsed = parseLogFileName(name);
     if (parsed === null) continue;
     const { kind, number } = parsed;
-    if (kind === 'segment') {
-      files.segments.push(number);
-      continue;
-    }
+    if (kind === 'segment') files.segments.push(number);
+    if (kind === 'marker') files.marked = Math.max(files.marked, number);
+    if (kind === 'segment' || kind === 'marker') continue;
     files.nextSpareNumber = Math.max(files.nextSpareNumber, number + 1);
     if (kind === 'spare' && isUsable(options, sparePath(directory, number))) files.spares.push(number);
     else files.unusable.push(`${directory}/${name}`);

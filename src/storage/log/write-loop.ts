@@ -17,6 +17,7 @@ import {
   recordOffset,
   recordSegment,
 } from './format.js';
+import { moveMarker } from './newest-marker.js';
 import { finishEncryptedRecord } from './record-cipher.js';
 import {
   ControlArea,
@@ -204,5 +205,6 @@ export class WriteLoop {
     failpoint('log-segment-begun');
     this.#disk.syncDirectory(this.#directory);
     this.#isSyncingDirectory = false;
+    moveMarker(this.#disk, this.#directory, segment - 1, segment);
   }
 }

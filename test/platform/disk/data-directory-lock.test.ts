@@ -32,28 +32,38 @@ test('a data directory that is held is refused with a line that names it and the
     DataDirectoryLock.acquire(directory).release();
   }));
 
+test('a directory stays locked after its file LOCK was removed', () =>
+  inDirectory(async (directory) => {
+    const lock = DataDirectoryLock.acquire(directory);
+    await fs.rm(path.join(directory, 'LOCK'));
+    assert.throws(() => DataDirectoryLock.acquireForReading(directory), /is in use by process \d+/);
+    assert.throws(() => DataDirectoryLock.acquire(directory), /is in use by process \d+/);
+    lock.release();
+    DataDirectoryLock.acquire(directory).release();
+  }));
+
 test('a lock is not in place in another directory with its file, or in its directory with another file', () =>
   inDirectory(async (parent) => {
     const [data, moved] = [path.join(parent, 'data'), path.join(parent, 'moved')];
     const lock = DataDirectoryLock.acquire(data);
     await fs.rename(data, moved);
-    assert.equal(lock.isInPlace, false);
+    assert.equal(await lock.isInPlace(), false);
     await fs.mkdir(data);
     await fs.link(path.join(moved, 'LOCK'), path.join(data, 'LOCK'));
-    assert.equal(lock.isInPlace, false);
+    assert.equal(await lock.isInPlace(), false);
     await fs.rm(data, { recursive: true });
     await fs.rename(moved, data);
-    assert.equal(lock.isInPlace, true);
+    assert.equal(await lock.isInPlace(), true);
     await fs.rm(path.join(data, 'LOCK'));
     await fs.writeFile(path.join(data, 'LOCK'), '');
-    assert.equal(lock.isInPlace, false);
+    assert.equal(await lock.isInPlace(), false);
     lock.release();
   }));
 
 test('the lock makes the directory when it is missing', () =>
   inDirectory(async (directory) => {
     DataDirectoryLock.acquire(path.join(directory, 'a', 'b')).release();
-    assert.deepEqual(await fs.readdir(path.join(directory, 'a', 'b')), ['LOCK']);
+    assert.deepEqual(await fs.readdir(path.join(directory, 'a', 'b')), ['LOCK', 'cairn.owner']);
   }));
 
 test('a directory that can not be made is a configuration error', () =>

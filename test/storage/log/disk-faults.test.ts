@@ -149,7 +149,7 @@ test('a spare that is half made is given up when others need the disk space', as
   while (!world.disk.paths().includes(halfMade)) await world.scheduler.runFor(1);
   isSpaceNeeded = true;
   assert.equal(await world.scheduler.run(life.log.giveSpaceBack()), true);
-  assert.deepEqual(world.disk.paths(), [`${DIRECTORY}/000001.log`]);
+  assert.deepEqual(world.disk.paths(), [`${DIRECTORY}/000001.log`, `${DIRECTORY}/000001.newest`]);
 });
 
 test('with too little space for a whole segment the log goes on in small ones and takes turns with what is released', async () => {

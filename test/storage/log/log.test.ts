@@ -154,7 +154,7 @@ test('segments that are released soon after the next one was begun take turns: n
   }
   await world.settle();
   assert.equal(world.disk.operationCount('create'), created);
-  assert.equal(world.disk.paths().length, 2, 'a segment and a spare');
+  assert.equal(world.disk.paths().length, 3, 'a segment, its marker and a spare');
 });
 
 test('a spare is made for a record that is too large for the rest of a segment that was just begun', async () => {

@@ -161,7 +161,7 @@ test('log writer, thread: close leaves no thread behind and the directory in ord
     const names = await readdir(options.directory);
     assert.ok(names.includes('000001.log'));
     assert.ok(
-      names.every((name) => /^\d{6}\.(log|spare|reserve)$/.test(name)),
+      names.every((name) => /^\d{6}\.(log|spare|reserve|newest)$/.test(name)),
       names.join(' '),
     );
   } finally {

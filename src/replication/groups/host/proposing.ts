@@ -20,6 +20,8 @@ const RECENT_MS = 1_000;
 
 /** Appends writes to the groups that this node leads, or says why it can't. */
 export class Proposing {
+  /** Set while the next start would miss a file. The node then takes no entries, as a leader or as a follower. */
+  lostFile: CairnError | null = null;
   readonly #options: ProposingOptions;
   readonly #rows = new RowWriter();
   /** `TurnSchedule.collected` at the last append. */
@@ -103,10 +105,10 @@ export class Proposing {
     this.#proposedBytes = 0;
   }
 
-  /** Whether a full disk or a damaged table prevents writes, so that another node should lead. */
+  /** Whether a full disk, a damaged table or a lost file prevents writes, so that another node should lead. */
   get isUnable(): boolean {
     const { log, engine } = this.#options;
-    if (log.isDiskFull) return true;
+    if (log.isDiskFull || this.lostFile !== null) return true;
     return engine.pressure === 'stop' && (engine.pressureReason === 'disk_full' || engine.hasStoppedCompacting);
   }
 
@@ -140,6 +142,7 @@ export class Proposing {
   refusal(): CairnError | null {
     const { log, loop, engine } = this.#options;
     if (this.#closed) return new CairnError('shutting_down', 'this node is shutting down');
+    if (this.lostFile !== null) return this.lostFile;
     if (log.isDiskFull) return diskFull('the log');
     if (loop.persisting.hasBacklog) return this.logRefusal();
     if (engine.pressure === 'stop') {

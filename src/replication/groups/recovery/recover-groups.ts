@@ -36,6 +36,14 @@ import { TailBehindDamage } from './tail-behind-damage.js';
  */
 const KEPT_BYTES = 1 << 20;
 
+/**
+ * A replica that has lost its last terms skips to the number of seconds since this time. That number grows faster than
+ * terms, so it is also above the term to which another member may have skipped.
+ */
+const TERM_EPOCH_MS = Date.UTC(2020, 0);
+/** If the wall clock is behind, the replica skips far more terms than one segment of the log can have seen. */
+const SKIPPED_TERMS = 1_000_000;
+
 /** A group as manifest and log describe it. */
 export interface RecoveredGroup {
   readonly partition: number;
@@ -136,6 +144,11 @@ export class GroupRecovery implements LogRecoverySink {
     for (const group of this.#byReplica.values()) group.damaged(items);
   }
 
+  /** The end of the log is missing, with any number of entries and votes. */
+  lostEnd(wallMs: number): void {
+    for (const group of this.#byReplica.values()) group.lostEnd(wallMs);
+  }
+
   result(): RecoveredGroup[] {
     return [...this.#byReplica.values()].map((group) => group.result());
   }
@@ -225,6 +238,19 @@ class Recovering {
     const index = this.#lost?.index ?? this.lastIndex;
     this.#lost = { term: Infinity, index: index + items + this.takeCopy().length };
     this.tailBehindDamage.clear();
+  }
+
+  /**
+   * The replica may have voted in later terms, so it skips to a term that no election can have reached. That deposes its
+   * leader. It votes for nobody until the other members have elected a leader without it, and have sent it their log.
+   */
+  lostEnd(wallMs: number): void {
+    if (this.#memberId === NO_MEMBER || this.#hasLeft) return;
+    this.damaged(0);
+    this.#lost = { term: Infinity, index: Number.MAX_SAFE_INTEGER };
+    const seconds = Math.floor((wallMs - TERM_EPOCH_MS) / 1000);
+    this.#term = seconds > this.#term ? seconds : this.#term + SKIPPED_TERMS;
+    this.#vote = 0;
   }
 
   /** Records the term and index of the last unreadable entry. */
@@ -343,7 +369,10 @@ class Recovering {
   result(): RecoveredGroup {
     if (this.isOnlyVoter && this.#lost !== null) {
       const where = `log, group ${this.groupId}, after entry ${this.lastIndex}`;
-      const found = `damage, up to entry ${this.#lost.index} at most`;
+      const isBounded = this.#lost.index < Number.MAX_SAFE_INTEGER;
+      const found = isBounded
+        ? `damage, up to entry ${this.#lost.index} at most`
+        : 'that its newest segment is missing';
       throw new CorruptionError(where, 'all that its only voter has written', found);
     }
     const lastTerm = this.#entries.at(-1)?.term ?? this.#released.term;

@@ -40,6 +40,14 @@ export class Repairs {
     return this.#bounds.get(group) ?? NOTHING_LOST;
   }
 
+  /** After the loss of the log's end, the bound may be the only record of the term to which the replica has skipped. */
+  bounded(start: RaftStart): RaftStart {
+    const bound = this.boundOf(start.group);
+    const { hardState } = start;
+    const skipped = { ...hardState, term: bound.repairTerm, vote: 0 };
+    return { ...start, ...bound, hardState: hardState.term < bound.repairTerm ? skipped : hardState };
+  }
+
   get count(): number {
     return this.#bounds.size;
   }

@@ -14,6 +14,7 @@ import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { TableRepair, type TableRepairOptions } from '../../../replication/cluster/table-repair.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
+import { FileCheck, type FileCheckOptions } from './file-check.js';
 import { MetadataCheck, type MetadataCheckOptions } from './metadata-check.js';
 import { totalTableBytes, Scrub, type ScrubOptions } from './scrub.js';
 
@@ -26,6 +27,7 @@ const VERIFY: Rpc<{ readonly start: boolean }, IntegrityJson> = {
 };
 
 export type IntegrityOptions = Omit<ScrubOptions, 'metadata'> &
+  Omit<FileCheckOptions, 'metadata'> &
   MetadataCheckOptions &
   TableRepairOptions &
   Pick<ClusterContext, 'others'>;
@@ -33,6 +35,7 @@ export type IntegrityOptions = Omit<ScrubOptions, 'metadata'> &
 export class Integrity {
   readonly scrub: Scrub;
   readonly metadata: MetadataCheck;
+  readonly files: FileCheck;
   readonly #options: IntegrityOptions;
   readonly #repair: TableRepair;
   #verification: VerificationJson | null = null;
@@ -41,6 +44,7 @@ export class Integrity {
   constructor(options: IntegrityOptions) {
     this.#options = options;
     this.metadata = new MetadataCheck(options);
+    this.files = new FileCheck({ ...options, metadata: this.metadata });
     this.scrub = new Scrub({ ...options, metadata: this.metadata });
     this.#repair = new TableRepair(options);
     options.serve(VERIFY, (request) => this.ofNode(options.nodeId, request));
@@ -74,10 +78,10 @@ export class Integrity {
     });
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#isClosed = true;
     this.#repair.close();
-    return this.scrub.close();
+    await Promise.all([this.scrub.close(), this.files.close()]);
   }
 
   /** Verifies one table at a time, so that the other workers remain free for compactions and repairs. */
@@ -103,12 +107,16 @@ export class Integrity {
       progress.damagedTables = [...found.values()];
     };
     const unsubscribe = damage.onChange(collect);
+    let isInPlace = true;
     try {
-      progress.damagedFiles = await this.metadata.run();
+      const lost = await this.files.run();
+      // Tables that have moved with their directory are still readable, and must not count as damaged.
+      isInPlace = lost.every(({ isRewritten }) => isRewritten);
+      progress.damagedFiles = isInPlace ? [...lost, ...(await this.metadata.run())] : lost;
     } catch (error) {
       progress.error = errorMessage(error);
     }
-    for (const { fileNumber, sizeBytes } of tables) {
+    for (const { fileNumber, sizeBytes } of isInPlace ? tables : []) {
       if (this.#isClosed) return unsubscribe();
       try {
         await damage.verify(fileNumber);
@@ -121,7 +129,7 @@ export class Integrity {
     unsubscribe();
     collect();
     progress.state = 'finished';
-    if (progress.error === null) this.scrub.markVerified();
+    if (progress.error === null && isInPlace) this.scrub.markVerified();
     logger.info({ ...progress, damagedTables: found.size }, 'the verification of the tables has finished');
   }
 

@@ -14,10 +14,10 @@ import type { Engine } from '../../../storage/engine/engine.js';
 import { logDirectory } from '../format-1/prepare.js';
 
 export interface MetadataCheckOptions {
-  readonly engine: Pick<Engine, 'findManifestDamage' | 'findMissingTable' | 'rewriteManifest'>;
+  readonly engine: Pick<Engine, 'findManifestDamage' | 'findMissingTables' | 'rewriteManifest'>;
   readonly disk: Disk;
   readonly dataDir: string;
-  readonly isDirectoryInPlace: () => boolean;
+  readonly isDirectoryInPlace: () => Promise<boolean>;
   readonly logger: Logger;
 }
 
@@ -47,7 +47,7 @@ export class MetadataCheck {
   async refresh(): Promise<void> {
     try {
       await this.run();
-      for (const path of this.#jsonPaths()) await this.#rewriteJson(path);
+      for (const path of this.jsonPaths()) await this.#rewriteJson(path);
       await this.#rewriteManifest();
     } catch (error) {
       this.#options.logger.warn({ reason: errorMessage(error) }, 'could not refresh the metadata files');
@@ -58,7 +58,7 @@ export class MetadataCheck {
     const { engine, disk } = this.#options;
     await this.#requireOwnDirectory();
     const found: DamagedFileJson[] = [];
-    for (const path of this.#jsonPaths()) {
+    for (const path of this.jsonPaths()) {
       const damage = await findJsonDamage(disk, path);
       if (damage !== null) found.push(await this.#repair(damage, () => this.#rewriteJson(path)));
     }
@@ -67,7 +67,7 @@ export class MetadataCheck {
     return found;
   }
 
-  #jsonPaths(): string[] {
+  jsonPaths(): string[] {
     const { disk, dataDir } = this.#options;
     return keptPaths(disk.blocking).filter((path) => path.startsWith(`${dataDir}/`));
   }
@@ -85,13 +85,14 @@ export class MetadataCheck {
     const { disk, dataDir, isDirectoryInPlace } = this.#options;
     // An operator has emptied the directory. New files would keep the node from joining as a new member.
     if (!(await disk.exists(logDirectory(dataDir)))) throw new Error(`${logDirectory(dataDir)} is missing`);
-    if (!isDirectoryInPlace()) throw new Error(`${dataDir} or its LOCK file was replaced after the node had started`);
+    if (!(await isDirectoryInPlace()))
+      throw new Error(`${dataDir} or its LOCK file was replaced after the node had started`);
   }
 
   async #requireOwnFiles(): Promise<void> {
-    const missing = await this.#options.engine.findMissingTable();
+    const [missing] = await this.#options.engine.findMissingTables();
     await this.#requireOwnDirectory();
-    if (missing !== null) throw new Error(`${missing} is missing`);
+    if (missing !== undefined) throw new Error(`${missing.path} is missing`);
   }
 
   async #repair({ message }: Error, rewrite: () => Promise<void>): Promise<DamagedFileJson> {

@@ -154,6 +154,13 @@ export class Manifest {
     await file.sync();
   }
 
+  /** Whether CURRENT exists, and nobody has deleted or replaced the open file. A concurrent rewrite makes this true. */
+  async isInPlace(): Promise<boolean> {
+    const { file } = this.#open;
+    const isThere = (await file.isInPlace()) && (await this.#disk.exists(`${this.#directory}/${CURRENT_NAME}`));
+    return isThere || file !== this.#open.file;
+  }
+
   /**
    * Reads CURRENT and the manifest by their names, as a start would. Returns null if they are intact. During an append,
    * it may report damage where there is none.
@@ -167,7 +174,7 @@ export class Manifest {
         return new CorruptionError(`${this.#directory}/${CURRENT_NAME}`, manifestName(number), manifestName(named));
       }
       verifyFile(await readFile(this.#disk, path), number, slot, path);
-      return null;
+      return (await this.isInPlace()) ? null : new CorruptionError(path, 'the file that the node writes', 'a copy');
     } catch (error) {
       if (!isDamage(error)) throw error;
       return error;

@@ -7,6 +7,7 @@ import { footerRange, metaRanges, parseMeta, type TableMeta } from '../../lsm/ta
 import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import { isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
+import { writeFully } from '../../../ports/file-io.js';
 import type { BlockCache } from '../cache/block-cache.js';
 import { readFileRange, type BlockLoader, type LoadableTable } from '../block-reader/block-loader.js';
 import type { BlockReader, SearchWaiter } from '../block-reader/block-reader.js';
@@ -26,6 +27,7 @@ export interface OpenTable {
 const READAHEAD_CACHE_SHARE = 1 / 8;
 /** A prime number of blocks, which takes the next probe beyond the kernel's readahead. */
 const PROBE_STRIDE = 7919;
+const COPY_BYTES = 1 << 20;
 
 /** The open tables of the main thread. Reads their blocks and adds them to the cache. */
 export class TableStore implements BlockSource {
@@ -125,6 +127,26 @@ export class TableStore implements BlockSource {
     this.#reader?.forget(reader.fileNumber);
     this.onClose(reader.fileNumber);
     await unused.close();
+  }
+
+  /** Copies the open file of a deleted table back to its path. A crash may leave a part, which counts as truncated. */
+  async restore({ reader, file: { sizeBytes } }: OpenTable): Promise<void> {
+    const { file } = this.#tableOf(reader);
+    const copy = await this.#disk.open(file.path, 'create');
+    try {
+      for (let offset = 0; offset < sizeBytes; offset += COPY_BYTES) {
+        const range = { offset, sizeBytes: Math.min(COPY_BYTES, sizeBytes - offset) };
+        await writeFully(copy, await readFileRange(file, range), offset);
+      }
+      await copy.sync();
+    } catch (error) {
+      await this.#disk.remove(file.path);
+      throw error;
+    } finally {
+      await copy.close();
+    }
+    await this.#disk.syncDirectory(this.#directory);
+    await this.reopenFile(reader);
   }
 
   async #readMeta(file: DiskFile, { fileNumber, sizeBytes }: TableFile): Promise<TableMeta> {

@@ -143,6 +143,10 @@ export class VersionSet {
     return this.#enqueue(() => this.#manifest.findDamage());
   }
 
+  isManifestInPlace(): Promise<boolean> {
+    return this.#manifest.isInPlace();
+  }
+
   /** Writes the current version to a new manifest. Rejects if the disk is full, or if `check` rejects just before. */
   rewriteManifest(check: () => Promise<void>): Promise<void> {
     return this.#enqueue(async () => {

@@ -1,0 +1,165 @@
+// A process keeps a deleted file open, and goes on writing to it without an error. Only the next start would find that
+// the writes are gone. So the node checks that each file which a start needs is still at its path. While a file is not,
+// the node takes no writes, and tries to write the file again from what it has (rule lost-files-stop-writes).
+//
+// A false alarm would be an outage. So a file counts only if the system says that it is absent or another file, and if
+// the node still needs the file afterwards. A check that fails in any other way changes nothing.
+
+import { errorMessage } from '../../../base/error-message.js';
+import { CairnError } from '../../../base/errors.js';
+import type { DamagedFileJson } from '../../../base/integrity-json.js';
+import type { Clock, Timer } from '../../../ports/clock.js';
+import { DiskError, type DiskFile } from '../../../ports/disk.js';
+import { every } from '../../../replication/cluster/jobs.js';
+import type { GroupHost } from '../../../replication/groups/group-host.js';
+import type { Engine } from '../../../storage/engine/engine.js';
+import { TABLES_DIRECTORY } from '../../../storage/engine/open-tree.js';
+import type { Log } from '../../../storage/log/log.js';
+import { logDirectory } from '../format-1/prepare.js';
+import type { MetadataCheck, MetadataCheckOptions } from './metadata-check.js';
+
+const CHECK_INTERVAL_MS = 2000;
+/** A repair that has failed is tried again after this time, because each attempt writes and logs. */
+const REPAIR_PAUSE_MS = 30_000;
+const REMEDY =
+  'Put it back. If it is gone, export the data before you stop this node, or replace the node if other nodes have the data';
+
+export interface FileCheckOptions extends Omit<MetadataCheckOptions, 'engine'> {
+  readonly engine: Engine;
+  readonly log: Pick<Log, 'segmentPaths'>;
+  readonly host: Pick<GroupHost, 'proposing'>;
+  readonly metadata: MetadataCheck;
+  readonly replaceLog: () => Promise<unknown>;
+  readonly clock: Clock;
+}
+
+interface Loss {
+  /** Names the file. */
+  readonly what: string;
+  /** Absent if the operator must act. A repair then could mix this node's files with other files. */
+  readonly repair?: () => Promise<unknown>;
+  readonly remedy?: string;
+}
+
+export class FileCheck {
+  readonly #options: FileCheckOptions;
+  /** The newest segment at the last check. It is open only to recognize a replacement. */
+  #segment: DiskFile | null = null;
+  readonly #damagedTables = new Set<number>();
+  #running: Promise<DamagedFileJson[]> | null = null;
+  #nextRepairMs = -Infinity;
+  #timer: Timer | null = null;
+  #isClosed = false;
+
+  constructor(options: FileCheckOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    const check = (): void => void this.run().catch(() => undefined);
+    this.#timer = every(this.#options.clock, CHECK_INTERVAL_MS, check);
+    check();
+  }
+
+  /** Resolves with the lost files. Rejects if the check has failed. */
+  run(): Promise<DamagedFileJson[]> {
+    return (this.#running ??= this.#checkAndRepair().finally(() => (this.#running = null)));
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await this.#running?.catch(() => undefined);
+    await this.#segment?.close().catch(() => undefined);
+  }
+
+  async #checkAndRepair(): Promise<DamagedFileJson[]> {
+    const { clock, logger } = this.#options;
+    const found: DamagedFileJson[] = [];
+    for (let loss = await this.#check(); loss !== null;) {
+      const { what, repair } = loss;
+      if (repair === undefined || this.#isClosed || clock.monotonicMs() < this.#nextRepairMs)
+        return [...found, { message: messageOf(loss), isRewritten: false }];
+      await repair().catch((error: unknown) => logger.warn({ reason: errorMessage(error) }, `cannot repair ${what}`));
+      loss = await this.#check();
+      if (loss?.what === what) this.#nextRepairMs = clock.monotonicMs() + REPAIR_PAUSE_MS;
+      else found.push({ message: `${what} was deleted, replaced or moved`, isRewritten: true });
+    }
+    return found;
+  }
+
+  async #check(): Promise<Loss | null> {
+    const { host, engine, logger } = this.#options;
+    const loss = (await this.#findInDirectories()) ?? (await this.#findInMetadata()) ?? (await this.#findInData());
+    const message = loss === null ? undefined : messageOf(loss);
+    // The directory may belong to another process by now.
+    if (loss !== null && loss.repair === undefined) void engine.splits.deferCompactions(2 * CHECK_INTERVAL_MS);
+    if (message === host.proposing.lostFile?.message) return loss;
+    // After `not_ready`, a write waits for the repair or for another leader.
+    host.proposing.lostFile = message === undefined ? null : new CairnError('not_ready', message);
+    if (message !== undefined) logger.error({}, message);
+    else logger.warn({}, 'the data directory is complete again, and the node takes writes');
+    return loss;
+  }
+
+  async #findInDirectories(): Promise<Loss | null> {
+    const { disk, dataDir, isDirectoryInPlace } = this.#options;
+    for (const path of [dataDir, logDirectory(dataDir), `${dataDir}/${TABLES_DIRECTORY}`])
+      if (!(await disk.exists(path))) return { what: path };
+    const remedy = `If only LOCK is gone, restart this node. Otherwise: ${REMEDY}`;
+    return (await isDirectoryInPlace()) ? null : { what: `${dataDir} or its file LOCK`, remedy };
+  }
+
+  async #findInMetadata(): Promise<Loss | null> {
+    const { engine, metadata, dataDir } = this.#options;
+    const repair = (): Promise<unknown> => metadata.run();
+    if (!(await engine.isManifestInPlace())) return { what: `the manifest or CURRENT in ${dataDir}`, repair };
+    const path = await this.#findAbsent(() => metadata.jsonPaths());
+    return path === null ? null : { what: path, repair };
+  }
+
+  async #findInData(): Promise<Loss | null> {
+    const { engine, log, replaceLog } = this.#options;
+    const missing = await engine.findMissingTables();
+    const table = missing.find(({ fileNumber, isOpen }) => isOpen && !this.#damagedTables.has(fileNumber));
+    if (table !== undefined) return { what: table.path, repair: () => this.#restoreTable(table.fileNumber) };
+    const path = (await this.#findAbsent(() => log.segmentPaths)) ?? (await this.#findReplacedSegment());
+    return path === null ? null : { what: path, repair: replaceLog };
+  }
+
+  /** A start accepts a missing table as damage. So a table that cannot be restored is left to the repair by peers. */
+  async #restoreTable(fileNumber: number): Promise<void> {
+    const { engine } = this.#options;
+    try {
+      await engine.restoreTable(fileNumber);
+    } catch {
+      this.#damagedTables.add(fileNumber);
+    }
+    await engine.damage.verify(fileNumber);
+  }
+
+  async #findAbsent(neededPaths: () => readonly string[]): Promise<string | null> {
+    for (const path of neededPaths())
+      if (!(await this.#options.disk.exists(path)) && neededPaths().includes(path)) return path;
+    return null;
+  }
+
+  /** Only the newest segment is written, so a copy of an older segment is as good as the original. */
+  async #findReplacedSegment(): Promise<string | null> {
+    const { disk, log } = this.#options;
+    const before = this.#segment;
+    if (before !== null && !(await before.isInPlace()) && log.segmentPaths.includes(before.path)) return before.path;
+    const newest = log.segmentPaths.at(-1);
+    if (newest === undefined || newest === before?.path) return null;
+    this.#segment = await disk.open(newest, 'read').catch((error: unknown) => {
+      if (error instanceof DiskError) return null;
+      throw error;
+    });
+    await before?.close();
+    return null;
+  }
+}
+
+function messageOf({ what, remedy = REMEDY }: Loss): string {
+  return `${what} was deleted, replaced or moved, so this node takes no writes. ${remedy}`;
+}
