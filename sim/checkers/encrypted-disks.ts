@@ -8,7 +8,7 @@
 import { keyIdText, PLAIN, type KeyId } from '../../src/base/key-id.js';
 import { ENVELOPE_BYTES } from '../../src/encoding/codec/cipher.js';
 import { MANIFEST_RECORD_HEADER_BYTES } from '../../src/storage/engine/manifest/format.js';
-import { FIRST_RECORD_OFFSET } from '../../src/storage/log/format.js';
+import { FIRST_RECORD_OFFSET, RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../src/storage/log/format.js';
 import type { EncryptionStatus } from '../../src/base/encryption-status.js';
 import type { SimDisk } from '../ports/sim-disk.js';
 import { InvariantViolation } from './invariant-violation.js';
@@ -39,6 +39,8 @@ export class EncryptedDisks {
       for (const { at, head } of envelopesIn(bytes, key)) {
         // The header of a log segment names its key too.
         if (path.includes('/log/') && offset + at < FIRST_RECORD_OFFSET) continue;
+        // Four bytes of a ciphertext equal a key's id in about one run of some hundred.
+        if (path.includes('/log/') && (offset + at) % RECORD_ALIGNMENT_BYTES !== RECORD_HEADER_BYTES) continue;
         const where = `${path} of ${owner} at ${offset + at}`;
         // A start writes the last records of a manifest again as they are, which reveals nothing.
         const record = path.includes('/MANIFEST-') ? manifestRecordAt(bufferOf(bytes), at) : null;

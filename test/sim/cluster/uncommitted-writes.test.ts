@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { holdsUnlike } from '../../base/holds-unlike.js';
-import { put } from '../../../sim/writing.js';
+import { put, putOf } from '../../../sim/writing.js';
 import { MAX_UNCOMMITTED_BYTES } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
@@ -55,8 +55,8 @@ async function writeAfterReplacedOnes(): Promise<string> {
   const { raft } = world.group(first, 0);
   const { term } = raft;
   world.cutOff(first);
-  // More than the others append until the first one leads again.
-  for (let i = 0; i < 10; i++) void world.put(first, 'key', 'in vain');
+  // More than the others append until the first one leads again. The writer itself repeats no discarded write.
+  for (let i = 0; i < 10; i++) void first.running!.node.writer.execute(0, putOf(1, 'key', '"in vain"'));
   const others = cluster.hosts.filter((host) => host !== first);
   await world.until('another node leads', () => others.some((host) => world.group(host, 0).isServing));
   cluster.network.healAll();
