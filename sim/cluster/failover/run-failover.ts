@@ -56,7 +56,8 @@ class World extends ServingCluster {
     const leader = cluster.leaderOf(0)!;
     const victim = this.#run.role === 'leader' ? leader : cluster.hosts.find((host) => host !== leader)!;
     const applications = await this.#applicationsAround(victim);
-    const ttlSeconds = this.#run.fault === 'outage' ? 20 : 7;
+    // A holder gives up well before its lease ends, and must outlast the longest wait that the checker allows.
+    const ttlSeconds = this.#run.fault === 'outage' ? 20 : 9;
     for (const application of applications) await this.run(application.start(ttlSeconds));
     await scheduler.runFor(this.prng.between(1000, 2000));
     this.connectionCount = 0;

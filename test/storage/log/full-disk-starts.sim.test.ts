@@ -59,7 +59,7 @@ async function fullDisk(seed: number): Promise<{ world: World; last: number }> {
 
 test('Rule failed-sync-ends-process: start after start on a disk that stays full comes up, refuses entries and loses nothing', async () => {
   for (const end of ['close', 'kill', 'crash'] as const) {
-    const state = await fullDisk(1);
+    const state = await fullDisk(2);
     const { world } = state;
     let { last } = state;
     for (let round = 0; round < 20; round++) {

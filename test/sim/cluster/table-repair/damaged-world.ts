@@ -110,6 +110,8 @@ export class DamagedWorld extends StagedCluster {
 
   /** Compares all replicas, and stops the nodes. */
   async finish(): Promise<void> {
+    // A transaction resolves its intents after its answer.
+    await this.scheduler.runFor(1000);
     await this.until('all nodes have applied the same entries', () => areLevel(this.cluster), 10_000);
     await this.run(checkSameState(this.cluster, this.keys));
     this.cluster.stopAll();
