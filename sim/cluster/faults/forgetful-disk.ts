@@ -53,11 +53,11 @@ export const loseTail: Inflict = (cluster, prng) => {
   };
 };
 
-/** Returns false if the marker lags, or if no other segment would remain. */
+/** Returns false if the marker lags. */
 export function deleteNewestSegment(disk: SimDisk): boolean {
   const segments = disk.paths().filter((path) => path.endsWith('.log'));
   const newest = segments.toSorted().at(-1)!;
-  if (segments.length < 2 || !disk.blocking.exists(newest.replace(/log$/, 'newest'))) return false;
+  if (!disk.blocking.exists(newest.replace(/log$/, 'newest'))) return false;
   disk.blocking.remove(newest);
   return true;
 }

@@ -75,16 +75,19 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   const { disk, directory, expectedLogId } = options;
   makeDirectoryDurablySync(disk, directory);
   const files = listFiles(options);
-  if (files.segments.length === 0 && expectedLogId !== null) {
+  const lacksAll = files.segments.length === 0 && expectedLogId !== null;
+  if (lacksAll && files.marked === 0) {
     throw new CorruptionError(directory, 'the segments of the log of this data directory', 'none');
   }
   const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
   const position = endPosition(recovered.segments.at(-1) ?? { number: 0, end: 0 });
-  if (files.marked > (files.segments.at(-1) ?? Infinity)) {
+  if (lacksAll || files.marked > (files.segments.at(-1) ?? Infinity)) {
     const loss = new CorruptionError(segmentPath(directory, files.marked), 'the newest segment of the log', 'no file');
     if (!options.isRepairable || options.onLostEnd === undefined) throw loss;
     options.onLostEnd(loss);
   }
+  // The marker may lag, so the old records of a spare could have the number of the new segment.
+  if (lacksAll) files.unusable.push(...files.spares.splice(0).map((number) => sparePath(directory, number)));
   // Nothing changes before this line, so a start without the right keys leaves the log as it is.
   // An exhausted disk may not give freed blocks back, so one of these files can become the new segment.
   const isExhausted = options.space.freeBytesSync(directory) === 0;
@@ -92,13 +95,13 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   for (const path of files.unusable) disk.remove(path);
   // Names that were changed before a crash may not be durable either.
   disk.syncDirectory(directory);
-  let logId = recovered.logId;
+  let logId = recovered.logId ?? expectedLogId;
   if (logId === null) {
     logId = new Uint8Array(LOG_ID_BYTES);
     options.random.fill(logId);
   }
   const { path, isShortOfSpace } = takeFile(options, files, recovered.segments, leftover);
-  const current = beginSegment(options, path, recovered, logId);
+  const current = beginSegment(options, path, recovered, logId, lacksAll ? files.marked : 1);
   moveMarker(disk, directory, files.marked, current.number);
   const previous = recovered.segments.at(-1) ?? null;
   // Clients wait for a reopening. A truncation would delay them, and so would filling a spare in place of this file.
@@ -152,11 +155,17 @@ function isUsable({ disk, keyring, segmentBytes }: StartOptions, path: string): 
  * be written again in place, because a crash during the write could damage bytes that an earlier process acknowledged.
  * The file is renamed once the header and the copies are durable.
  */
-function beginSegment(options: StartOptions, path: string, recovered: RecoveredLog, logId: Uint8Array): Segment {
+function beginSegment(
+  options: StartOptions,
+  path: string,
+  recovered: RecoveredLog,
+  logId: Uint8Array,
+  firstNumber: number,
+): Segment {
   const { disk, directory } = options;
   const { writingId } = options.keyring.keys;
   const previous = recovered.segments.at(-1) ?? null;
-  const number = previous === null ? 1 : previous.number + 1;
+  const number = previous === null ? firstNumber : previous.number + 1;
   const segment = new Segment(number, writingId, fileSizeSync(disk, path), FIRST_RECORD_OFFSET);
   let bytes = new Uint8Array(FIRST_RECORD_OFFSET);
   if (previous !== null && fitsCopies(recovered.unconfirmed, previous, segment)) {

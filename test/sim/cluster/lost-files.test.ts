@@ -69,6 +69,23 @@ test('rule lost-end-is-damage: a member skips the terms of its lost segment, als
   }
 });
 
+test('rule lost-end-is-damage: a member without its only segment is repaired, and starts again', async (t) => {
+  const world = new StagedCluster(1, { nodes: 3, groups: 1, limits });
+  const { cluster } = world;
+  t.after(() => cluster.stopAll());
+  await world.start();
+  const [leader, damaged] = rolesOf(world);
+  assert.equal(await world.run(world.put(leader, 'key', 'value')), 'ok');
+  loseEnd(world, damaged);
+  assert.ok(!damaged.machine.disk.paths().some((path) => path.endsWith('.log')));
+  for (let start = 0; start < 2; start++) {
+    if (start > 0) cluster.kill(damaged, 'power-loss');
+    await world.run(cluster.start(damaged));
+    await world.until('the member is repaired', () => !world.group(damaged, 0).raft.repairing && cluster.isWhole);
+    assert.equal(await world.run(world.get(damaged, 'key')), 'value');
+  }
+});
+
 test('rule lost-end-is-damage: three nodes without their newest segments serve no earlier state', async (t) => {
   const world = await started(t);
   const { cluster } = world;
