@@ -292,7 +292,7 @@ async function openReopeningNode(
         ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
       }),
     // The next opening needs the metadata files, and only this node can still rewrite them.
-    beforeClose: ({ integrity }) => integrity.metadata.tryRun(),
+    beforeClose: ({ integrity }) => integrity.beforeStop(),
     onReopened: collectClosedNode,
     onFatal(error) {
       // A node that waits for its cluster gives up when the process stops.

@@ -80,6 +80,23 @@ test('SIGTERM under load: every answered write is there after the restart, and t
   });
 });
 
+test('SIGTERM right after a cleanup job has deleted the log loses no write', async (t) => {
+  const directory = temporaryDirectory(t);
+  const server = await startServer(directory, SMALL);
+  afterwards(t, () => server.stop('SIGKILL'));
+  const agent = keepAliveAgent();
+  afterwards(t, () => agent.destroy());
+  await put(agent, server.httpPort, 'key', 'value');
+  const segments = readdirSync(join(directory, 'log')).filter((name) => name.endsWith('.log'));
+  for (const name of segments) rmSync(join(directory, 'log', name));
+  assert.equal(await server.stop('SIGTERM'), 0);
+
+  const restarted = await startServer(directory, SMALL);
+  afterwards(t, () => restarted.stop('SIGKILL'));
+  const kept = await call(agent, restarted.httpPort, 'GET', '/api/v1/kv/key');
+  assert.equal(member(kept.body, 'value'), 'value');
+});
+
 test('SIGTERM: a request whose body is still on its way is finished and answered; readyz says 503 meanwhile', async (t) => {
   const directory = temporaryDirectory(t);
   const server = await startServer(directory, SMALL);

@@ -21,8 +21,9 @@ import type { MetadataCheck, MetadataCheckOptions } from './metadata-check.js';
 const CHECK_INTERVAL_MS = 2000;
 /** A repair that has failed is tried again after this time, because each attempt writes and logs. */
 const REPAIR_PAUSE_MS = 30_000;
-const REMEDY =
-  'Put it back. If it is gone, export the data before you stop this node, or replace the node if other nodes have the data';
+const PUT_BACK = 'Move it back. If you cannot';
+const REPAIRING = 'The node tries to write the data again. If that fails';
+const SAVE_DATA = 'export the data before you stop this node, or replace the node if other nodes have the data';
 
 export interface FileCheckOptions extends Omit<MetadataCheckOptions, 'engine'> {
   readonly engine: Engine;
@@ -43,8 +44,10 @@ interface Loss {
 
 export class FileCheck {
   readonly #options: FileCheckOptions;
-  /** The newest segment at the last check. It is open only to recognize a replacement. */
+  /** The newest segment at the last check. It is open only to recognize a replacement or a truncation. */
   #segment: DiskFile | null = null;
+  /** A running node never changes the size of a segment. */
+  #segmentBytes = 0;
   readonly #damagedTables = new Set<number>();
   #running: Promise<DamagedFileJson[]> | null = null;
   #nextRepairMs = -Infinity;
@@ -64,6 +67,13 @@ export class FileCheck {
   /** Resolves with the lost files. Rejects if the check has failed. */
   run(): Promise<DamagedFileJson[]> {
     return (this.#running ??= this.#checkAndRepair().finally(() => (this.#running = null)));
+  }
+
+  /** A stop is the last chance to write a file again from memory. A check that is running may have passed that file. */
+  async runBeforeStop(): Promise<void> {
+    await this.#running?.catch(() => undefined);
+    this.#nextRepairMs = -Infinity;
+    await this.run().catch(() => undefined);
   }
 
   async close(): Promise<void> {
@@ -106,7 +116,7 @@ export class FileCheck {
     const { disk, dataDir, isDirectoryInPlace } = this.#options;
     for (const path of [dataDir, logDirectory(dataDir), `${dataDir}/${TABLES_DIRECTORY}`])
       if (!(await disk.exists(path))) return { what: path };
-    const remedy = `If only LOCK is gone, restart this node. Otherwise: ${REMEDY}`;
+    const remedy = 'If only LOCK is gone, restart this node. Otherwise move the directory back. If you cannot';
     return (await isDirectoryInPlace()) ? null : { what: `${dataDir} or its file LOCK`, remedy };
   }
 
@@ -148,18 +158,23 @@ export class FileCheck {
   async #findReplacedSegment(): Promise<string | null> {
     const { disk, log } = this.#options;
     const before = this.#segment;
-    if (before !== null && !(await before.isInPlace()) && log.segmentPaths.includes(before.path)) return before.path;
+    if (before !== null) {
+      const isWhole = (await before.isInPlace()) && (await before.size()) >= this.#segmentBytes;
+      if (!isWhole && log.segmentPaths.includes(before.path)) return before.path;
+    }
     const newest = log.segmentPaths.at(-1);
     if (newest === undefined || newest === before?.path) return null;
     this.#segment = await disk.open(newest, 'read').catch((error: unknown) => {
       if (error instanceof DiskError) return null;
       throw error;
     });
+    this.#segmentBytes = 0;
     await before?.close();
+    this.#segmentBytes = (await this.#segment?.size()) ?? 0;
     return null;
   }
 }
 
-function messageOf({ what, remedy = REMEDY }: Loss): string {
-  return `${what} was deleted, replaced or moved, so this node takes no writes. ${remedy}`;
+function messageOf({ what, repair, remedy = repair === undefined ? PUT_BACK : REPAIRING }: Loss): string {
+  return `${what} was deleted, replaced or moved, so this node takes no writes. ${remedy}, ${SAVE_DATA}`;
 }

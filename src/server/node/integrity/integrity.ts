@@ -78,6 +78,12 @@ export class Integrity {
     });
   }
 
+  /** Writes lost files and damaged metadata again, while the node still has their content. */
+  async beforeStop(): Promise<void> {
+    await this.files.runBeforeStop();
+    await this.metadata.tryRun();
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#repair.close();
