@@ -10,6 +10,7 @@ import { decryptBackup } from './decrypt-backup.js';
 import { verifyBackup } from './verify-backup.js';
 import { addOutputOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
+import { preferForOomKiller } from '../../process/oom-score.js';
 import { rawRows, say, table, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { toOption } from './restore-command.js';
 
@@ -43,6 +44,7 @@ Examples:
   )
     .addOption(toOption().default('newest'))
     .addOption(timeoutOption())
+    .hook('preAction', () => preferForOomKiller(terminal))
     .action(verifyBackup.bind(null, terminal));
   add('prune', 'delete the backup files that are older than the retention in --keep')
     .requiredOption(

@@ -2,6 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.js';
 import { withClient } from '../../connect/connection.js';
 import { UsageError } from '../../exit-code.js';
+import { preferForOomKiller } from '../../process/oom-score.js';
 import { readText, sayIfTyped } from '../../input/input.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { type Moment, momentOption } from '../../input/moment-option.js';
@@ -62,6 +63,7 @@ Examples:
   cairn sql --table orders=order: --table users=user: --to report.csv < report.sql
   cairn sql --table orders=order: --at 5m --to orders.parquet 'SELECT key, value.* FROM orders'`,
     )
+    .hook('preAction', () => preferForOomKiller(terminal))
     .action((sql: string | undefined, options: SqlOptions) => runSql(terminal, sql ?? '-', options));
   addConnectionOptions(addConsistencyOptions(command));
 }
