@@ -8,11 +8,12 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
 # The build, then only what runs: production dependencies, DuckDB and the ONNX runtime, without their files for
-# other platforms.
+# other platforms. Files from a clone keep their modes, which a strict umask closes to the image's user.
 RUN npm run build \
   && npm pkg delete devDependencies.@duckdb/node-api devDependencies.onnxruntime-web \
   && npm pkg set 'dependencies.@duckdb/node-api=*' 'dependencies.onnxruntime-web=*' \
-  && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
+  && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs \
+  && chmod -R a+rX package.json LICENSE dist
 
 FROM node:24-trixie-slim
 # jemalloc returns freed memory that glibc's allocator would keep (docs/operate/tune.md#memory-allocator).
@@ -28,7 +29,8 @@ WORKDIR /app
 COPY --from=build /app/package.json /app/LICENSE ./
 COPY --from=build /app/node_modules ./node_modules
 COPY --from=build /app/dist ./dist
-RUN ln -s /app/dist/src/cli/cairn.js /usr/local/bin/cairn && mkdir /data && chown node:node /data
+# A new volume takes its owner from the folder at which it is mounted.
+RUN ln -s /app/dist/src/cli/cairn.js /usr/local/bin/cairn && install -d -o node -g node /data /backup
 USER node
 # A read-only container of Docker Engine has no writable /tmp. A tmpfs would not do, because `cairn backup verify`
 # writes all the data there.
