@@ -1,5 +1,5 @@
 # Three nodes and a load balancer with TLS on all ports, users and encryption at rest. In the root of the repository:
-#   docker compose -f deploy/compose-secure.yaml up --detach
+#   docker compose -f deploy/compose-secure.yaml up --detach --wait
 #   docker compose -f deploy/compose-secure.yaml exec n1 cairn init --user admin --data-dir /data
 #   docker compose -f deploy/compose-secure.yaml cp n1:/tls/ca.crt ca.crt
 #   curl --cacert ca.crt https://localhost:8080/api/v1/auth/login -d '{"user":"admin","password":"..."}'
@@ -7,10 +7,16 @@
 # Docker Compose 2.20 or newer.
 name: cairn-secure
 
+# Docker does not rotate logs by default.
+x-logging: &logging
+  driver: json-file
+  options: { max-size: 20m, max-file: '5' }
+
 x-node: &node # n1 builds the image for all. It is never looked for in a registry.
   image: ${COMPOSE_PROJECT_NAME:-cairn-secure}
   pull_policy: never
   restart: unless-stopped
+  logging: *logging
   # --shutdown-notice, handing over, --shutdown-timeout, the last flush of files.
   stop_grace_period: 30s
   read_only: true
@@ -18,8 +24,9 @@ x-node: &node # n1 builds the image for all. It is never looked for in a registr
   security_opt: ['no-new-privileges:true']
   depends_on: { certificates: { condition: service_completed_successfully } }
 
-x-environment: &environment
-  CAIRN_CLUSTER: n1=n1:9091,n2=n2:9091,n3=n3:9091
+x-environment:
+  &environment # A node with an empty volume joins the running cluster. Only three empty nodes form a new one.
+  CAIRN_DISCOVER: n1=n1:9091,n2=n2:9091,n3=n3:9091
   # The load balancer and Prometheus connect to the management port.
   CAIRN_MANAGEMENT_HOST: 0.0.0.0
   CAIRN_TLS_CERT: /tls/node.crt
@@ -39,6 +46,7 @@ services:
     pull_policy: never
     build: ..
     restart: 'no'
+    logging: *logging
     read_only: true
     # The key of a node belongs to its user.
     user: root
@@ -81,21 +89,31 @@ services:
   n1:
     <<: *node
     environment: { <<: *environment, CAIRN_NODE_ID: n1 }
-    volumes: ['n1:/data', 'tls-n1:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
+    volumes: ['n1:/data', 'backup:/backup', 'tls-n1:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
   n2:
     <<: *node
     environment: { <<: *environment, CAIRN_NODE_ID: n2 }
-    volumes: ['n2:/data', 'tls-n2:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
+    volumes: ['n2:/data', 'backup:/backup', 'tls-n2:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
   n3:
     <<: *node
     environment: { <<: *environment, CAIRN_NODE_ID: n3 }
-    volumes: ['n3:/data', 'tls-n3:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
+    volumes: ['n3:/data', 'backup:/backup', 'tls-n3:/tls:ro', '${KEYS_VOLUME:-keys}:/keys:ro']
 
   haproxy:
     image: haproxy:3.2
     restart: unless-stopped
+    logging: *logging
     depends_on: [n1, n2, n3]
     read_only: true
+    environment:
+      # The address of a killed container refuses nothing, so a request waits this long before it goes elsewhere.
+      CONNECT_TIMEOUT: 200ms
+      WORKER_ID: '99'
+    # Other users may be unable to read the files of a clone. The process that serves runs as WORKER_ID.
+    user: root
+    cap_drop: [ALL]
+    cap_add: [DAC_OVERRIDE, KILL, SETGID, SETUID]
+    security_opt: ['no-new-privileges:true']
     command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg, -f, /usr/local/etc/haproxy/compose.cfg]
     ports:
       - '127.0.0.1:${CAIRN_HTTP_PORT:-8080}:8080'
@@ -107,6 +125,7 @@ services:
       - tls-ca:/tls:ro
 
 volumes:
+  backup:
   authority:
   keys:
   tls-ca:

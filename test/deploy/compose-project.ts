@@ -64,6 +64,18 @@ export class ComposeProject {
     for (const node of NODES) await this.untilReady(node);
   }
 
+  /** Runs lines of the docs, in which only the names and ports of this project are replaced. Stops at a failure. */
+  async shell(lines: string): Promise<string> {
+    const script = lines
+      .replaceAll('localhost:8080', `localhost:${this.httpPort}`)
+      .replaceAll(/^curl /gm, 'curl --fail ')
+      .replaceAll(' cairn_', ` ${this.#name}_`);
+    const env = { ...this.#environment, COMPOSE_PROJECT_NAME: this.#name, COMPOSE_FILE: this.#file };
+    const running = run('sh', ['-ec', script], { cwd: projectRoot(), env });
+    running.child.stdin!.end();
+    return (await running).stdout;
+  }
+
   /** Keeps the data. */
   async down(): Promise<void> {
     await this.#compose('down');
@@ -76,6 +88,13 @@ export class ComposeProject {
 
   async kill(node: NodeName): Promise<void> {
     await this.#engine('kill', '--signal', 'KILL', await this.#container(node));
+  }
+
+  async whilePaused(node: NodeName, work: () => Promise<void>): Promise<void> {
+    const container = await this.#container(node);
+    await this.#engine('pause', container);
+    await work().finally(() => this.#engine('unpause', container));
+    await this.untilReady(node);
   }
 
   /** Does nothing to a container that runs. */
@@ -116,21 +135,29 @@ export class ComposeProject {
     const { stdout, stderr } = await run(
       command,
       [...first, '--file', this.#file, '--project-name', this.#name, ...args],
-      {
-        cwd: projectRoot(),
-        maxBuffer: 100_000_000,
-        // Podman's builds would keep a copy of the whole image for each step.
-        env: {
-          ...process.env,
-          CAIRN_HTTP_PORT: String(this.httpPort),
-          CAIRN_MANAGEMENT_PORT: String(this.managementPort),
-          CAIRN_CLIENT_PORT: String(this.clientPort),
-          BUILDAH_LAYERS: 'false',
-        },
-      },
+      { cwd: projectRoot(), maxBuffer: 100_000_000, env: this.#environment },
     );
     this.#output = stdout + stderr;
   }
+
+  get #environment(): NodeJS.ProcessEnv {
+    return {
+      ...process.env,
+      CAIRN_HTTP_PORT: String(this.httpPort),
+      CAIRN_MANAGEMENT_PORT: String(this.managementPort),
+      CAIRN_CLIENT_PORT: String(this.clientPort),
+      // Podman's builds would keep a copy of the whole image for each step.
+      BUILDAH_LAYERS: 'false',
+    };
+  }
+}
+
+/** The blocks of commands below a heading of a page in docs/operate/. */
+export function documentedBlocks(page: string, heading: string): string[] {
+  const sections = readFileSync(join(projectRoot(), 'docs/operate', page), 'utf8').split(/^#{2,} /m);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`));
+  assert.ok(section !== undefined, `${page} has no heading "${heading}"`);
+  return Array.from(section.matchAll(/^```\n(.*?)^```/gms), ([, lines]) => lines!);
 }
 
 /**

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import test from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
-import { until } from '../integration/data-directory.js';
+import { temporaryDirectory, until } from '../integration/data-directory.js';
 import { BusyClients } from './busy-clients.js';
-import { ComposeProject } from './compose-project.js';
+import { ComposeProject, documentedBlocks } from './compose-project.js';
 import { findContainerCommands } from './container-commands.js';
 import { NODES } from './deployed-cluster.js';
 
@@ -13,6 +14,12 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
   const commands = findContainerCommands();
   if (typeof commands === 'string') return t.skip(commands);
   const project = await ComposeProject.build(t, commands);
+  // The commands of the docs are Docker's.
+  const needsDocker = { skip: commands.engine !== 'docker' };
+  await t.test('the first commands of deploy.md work without a pause', needsDocker, async () => {
+    const [first] = documentedBlocks('deploy.md', 'Three nodes with Compose');
+    assert.match(await project.shell(first!), /"Ann"/);
+  });
   await project.up();
 
   await t.test('a container that is killed under load costs no acknowledged write', async (t) => {
@@ -29,6 +36,37 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
     t.diagnostic(`${clients.answered} requests answered, ${clients.failures.length} without an outcome`);
     // Only what a client had sent to n1 at that moment has an unknown outcome.
     assert.ok(clients.failures.length <= CLIENTS, clients.failures.join('\n'));
+    assert.deepEqual(await clients.findLost(project.httpPort), []);
+  });
+
+  await t.test('a paused container holds no request until a timeout', async (t) => {
+    const clients = new BusyClients(project.httpPort, CLIENTS);
+    t.after(() => clients.stop());
+    await until('keys are written', () => clients.answered > 100);
+    await project.whilePaused('n2', async () => {
+      const before = clients.answered;
+      await until('the other nodes serve', () => clients.answered > before + 500);
+      await clients.stop();
+    });
+    // Only writes fail, and not with the page of HAProxy's own timeout.
+    const unexpected = clients.failures.filter((text) => !text.startsWith('PUT') || text.includes('Gateway Time-out'));
+    assert.deepEqual(unexpected, []);
+    assert.deepEqual(await clients.findLost(project.httpPort), []);
+  });
+
+  await t.test('a node that has lost its volume joins again under load', needsDocker, async (t) => {
+    const clients = new BusyClients(project.httpPort, CLIENTS);
+    t.after(() => clients.stop());
+    await project.shell(documentedBlocks('deploy.md', 'Replace a lost volume')[0]!);
+    await clients.stop();
+    assert.deepEqual(clients.failures, []);
+    assert.match(await project.run('n3', 'cairn', 'get', 'user:1'), /"Ann"/);
+    const hasAllCopies = async (): Promise<boolean> => {
+      const cluster = await fetch(`http://127.0.0.1:${project.managementPort}/api/v1/cluster`);
+      const { partitions } = (await cluster.json()) as { partitions: { voters: string[] }[] };
+      return partitions.every(({ voters }) => voters.length === NODES.length);
+    };
+    await until('n3 has its replicas again', hasAllCopies);
     assert.deepEqual(await clients.findLost(project.httpPort), []);
   });
 
@@ -53,5 +91,15 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
     await project.down();
     await project.up();
     assert.deepEqual(await clients.findLost(project.httpPort), []);
+  });
+
+  await t.test('a backup is copied out, and restored into a new cluster', needsDocker, async (t) => {
+    const archive = join(temporaryDirectory(t), 'backup.tar');
+    const blocks = documentedBlocks('deploy.md', 'Back up with Compose');
+    const [backUp, restore] = blocks.map((lines) => lines.replace('backup.tar', archive));
+    await project.shell(backUp!);
+    await project.shell('docker compose down --volumes; docker compose up --detach --wait');
+    await project.shell(restore!);
+    assert.match(await project.run('n2', 'cairn', 'get', 'user:1'), /"Ann"/);
   });
 });

@@ -69,6 +69,8 @@ test('every option that pages for operators and deploy/ mention by its flag exis
 interface ComposeService {
   readonly environment: Readonly<Record<string, string>>;
   readonly volumes: readonly string[];
+  readonly logging?: { readonly options: Readonly<Record<string, string>> };
+  readonly user?: string;
 }
 
 for (const [file, isInsecure] of [
@@ -81,18 +83,26 @@ for (const [file, isInsecure] of [
       const { environment, volumes } = services[name]!;
       assert.deepEqual(volumes, [
         `${name}:/data`,
+        'backup:/backup',
         ...(isInsecure ? [] : [`tls-${name}:/tls:ro`, '${KEYS_VOLUME:-keys}:/keys:ro']),
       ]);
       // As the Dockerfile has it.
       return loadConfig({ flags: {}, environment: { CAIRN_HOST: '0.0.0.0', ...environment } });
     });
     const [first] = configs;
-    for (const [i, { nodeId, cluster, peerPort, insecure }] of configs.entries()) {
+    for (const [i, { nodeId, discover, peerPort, insecure }] of configs.entries()) {
       assert.equal(nodeId, NODES[i]);
       assert.equal(insecure, isInsecure);
-      assert.deepEqual(cluster, first!.cluster);
-      assert.deepEqual(cluster[i], { nodeId, host: nodeId, port: peerPort });
+      assert.deepEqual(discover, first!.discover);
+      assert.deepEqual(discover[i], { nodeId, host: nodeId, port: peerPort });
     }
+  });
+
+  test(`the services of ${file} rotate their logs, and HAProxy reads files that only their owner may read`, () => {
+    const { services } = parse(read(file), { merge: true }) as { services: Record<string, ComposeService> };
+    for (const [name, { logging }] of Object.entries(services)) assert.ok(logging?.options['max-size'], name);
+    const { user, environment } = services['haproxy']!;
+    assert.deepEqual([user, environment['WORKER_ID']], ['root', '99']);
   });
 }
 
@@ -100,6 +110,10 @@ test('commands have a temporary folder in each deployment with a read-only root'
   assert.match(read('Dockerfile'), /^VOLUME .*\/tmp\b/m);
   assert.match(read('deploy/helm/cairn/templates/statefulset.yaml'), /mountPath: \/tmp\b/);
   assert.match(read('deploy/cairn.service'), /^PrivateTmp=yes$/m);
+});
+
+test('the user of the image can read the files that come from a clone, whatever its umask', () => {
+  assert.match(read('Dockerfile'), /chmod -R a\+rX package\.json LICENSE dist$/m);
 });
 
 test('systemd takes deploy/cairn.service', (t) => {
@@ -132,7 +146,8 @@ test('deploy/cairn.service lets a node write the folders that the docs name', ()
   const setting = (name: string): string => new RegExp(`^${name}=-?(.+)$`, 'm').exec(unit)?.[1] ?? 'none';
   const writable = [setting('ReadWritePaths'), `/var/log/${setting('LogsDirectory')}`];
   const docs = ['backup', 'disasters', 'monitor', 'deploy'].map((page) => read(`docs/operate/${page}.md`)).join('\n');
-  const paths = Array.from(docs.matchAll(/(?:backup start|--audit-log) (\/[\w/.-]+)/g), (match) => match[1]!);
+  const onHost = docs.replaceAll(/^docker .*/gm, '');
+  const paths = Array.from(onHost.matchAll(/(?:backup start|--audit-log) (\/[\w/.-]+)/g), (match) => match[1]!);
   assert.ok(paths.length >= 2);
   for (const path of paths)
     assert.ok(

@@ -1,0 +1,205 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, type Agent, type RequestListener } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import { createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
+import test, { type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CertificateFolder } from '../integration/certificate-folder.js';
+import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
+import { call, keepAliveAgent } from '../integration/http-call.js';
+import { NODES } from './deployed-cluster.js';
+import { startLoadBalancer, type NodeAddress } from './load-balancer.js';
+import { missing } from './tool.js';
+
+const LONGEST_HARMLESS_STALL_MS = 3000;
+const CALLERS = 12;
+
+/** Stands in for a node. While it is frozen, the kernel accepts connections, but not even a TLS handshake completes. */
+class StandIn {
+  /** The requests to the HTTP port, as `METHOD path`. */
+  readonly received: string[] = [];
+  isReady = true;
+  checks = 0;
+  onCheck = (): void => {};
+  #thawed: Promise<unknown> = Promise.resolve();
+  #finishSlow: (() => void)[] = [];
+
+  /** Returns the function that ends the freeze. */
+  freeze(): () => void {
+    let thaw!: () => void;
+    this.#thawed = new Promise<void>((resolve) => (thaw = resolve));
+    return thaw;
+  }
+
+  finishSlowRequests(): void {
+    for (const finish of this.#finishSlow) finish();
+  }
+
+  async listen(t: TestContext, certificates: CertificateFolder | null): Promise<NodeAddress> {
+    const serve: RequestListener = ({ method, url = '' }, response) => {
+      this.received.push(`${method} ${url}`);
+      if (url.startsWith('/slow') || url.startsWith('/api/v1/watch')) this.#finishSlow.push(() => response.end());
+      else void this.#thawed.then(() => response.writeHead(url.endsWith('/none') ? 404 : 200).end());
+    };
+    const manage: RequestListener = ({ url }, response) => {
+      if (url === '/readyz') this.checks++;
+      void this.#thawed.then(() => response.writeHead(url === '/livez' || this.isReady ? 200 : 503).end());
+    };
+    const open = async (listener: RequestListener): Promise<number> => {
+      const read = (name: string): Buffer => readFileSync(certificates!.file(name));
+      const server = certificates
+        ? createTlsServer({ cert: read('node-n1.crt'), key: read('node-n1.key') }, listener)
+        : createServer(listener);
+      const sockets: Socket[] = [];
+      const port = createTcpServer((socket) => {
+        sockets.push(socket.on('error', () => {}));
+        if (listener === manage) this.onCheck();
+        void this.#thawed.then(() => server.emit('connection', socket));
+      });
+      await once(port.listen(0, '127.0.0.1'), 'listening');
+      afterwards(t, () => {
+        for (const socket of sockets) socket.destroy();
+        port.close();
+      });
+      return (port.address() as AddressInfo).port;
+    };
+    return { host: '127.0.0.1', http: await open(serve), management: await open(manage) };
+  }
+}
+
+interface Balanced {
+  readonly nodes: readonly StandIn[];
+  /** Resolves with the status, or with 0 if the connection closes first. */
+  readonly send: (method: string, path: string) => Promise<number>;
+}
+
+async function startBalanced(t: TestContext, certificates: CertificateFolder | null): Promise<Balanced> {
+  const nodes = NODES.map(() => new StandIn());
+  const addresses = new Map<string, NodeAddress>();
+  for (const [i, name] of NODES.entries()) addresses.set(name, await nodes[i]!.listen(t, certificates));
+  // The Compose files set this time, which must not shorten the checks.
+  const edit = (config: string): string => config.replace('CONNECT_TIMEOUT 1s', 'CONNECT_TIMEOUT 200ms');
+  const port = await startLoadBalancer(t, 'haproxy', addresses, temporaryDirectory(t), certificates, edit);
+  // Until its first check has passed, a single failure marks a node down.
+  await until('all nodes have passed checks', () => nodes.every(({ checks }) => checks >= 4));
+  const agent: Agent = certificates?.agent() ?? keepAliveAgent();
+  afterwards(t, () => agent.destroy());
+  const send = (method: string, path: string): Promise<number> =>
+    call(agent, port, method, path, method === 'GET' ? undefined : '{}').then(
+      ({ status }) => status,
+      () => 0,
+    );
+  return { nodes, send };
+}
+
+const countOf = (nodes: readonly StandIn[], start: string): number =>
+  nodes.flatMap(({ received }) => received).filter((request) => request.startsWith(start)).length;
+const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+
+async function othersKeepServing(t: TestContext, certificates: CertificateFolder | null): Promise<void> {
+  const { nodes, send } = await startBalanced(t, certificates);
+  // After a restart, a node has none of the watches.
+  const [restarted] = nodes as [StandIn];
+  restarted.isReady = false;
+  await untilChecked(restarted, 6);
+  for (let i = 0; i < 60; i++) void send('GET', '/api/v1/watch?key=a');
+  await until('the watches are open', () => countOf(nodes, 'GET /api/v1/watch') === 60);
+  restarted.isReady = true;
+  await untilChecked(restarted, 6);
+
+  restarted.freeze();
+  const statuses: number[] = [];
+  void inParallel(600, CALLERS, async (i) => void statuses.push(await send('PUT', `/${i}`)));
+  await until('most writes have ended', () => statuses.length >= 600 - CALLERS / 2);
+  assert.deepEqual(new Set(statuses), new Set([200]), 'the callers do not wait until the node is down');
+}
+
+async function requestsEnd(t: TestContext, certificates: CertificateFolder | null): Promise<void> {
+  const { nodes, send } = await startBalanced(t, certificates);
+  const thaws = nodes.map((node) => node.freeze());
+  const reads = times(CALLERS, (i) => send('GET', `/api/v1/kv/${i}`));
+  const writes = times(CALLERS, (i) => send('PUT', `/${i}/`));
+  const queries = times(CALLERS, () => send('POST', '/api/v1/query'));
+  // The requests spread evenly while no node answers.
+  await sleep(200);
+  for (const thaw of thaws.slice(1)) thaw();
+  let ended = 0;
+  for (const request of [...reads, ...writes, ...queries]) void request.then(() => ended++);
+  await until('all requests have ended', () => ended === 3 * CALLERS);
+
+  // The status 504 would mean that HAProxy has waited for its own timeout.
+  const statuses = await Promise.all([...writes, ...queries]);
+  assert.ok(!statuses.includes(504) && statuses.some((status) => status !== 200), statuses.join());
+  if (!certificates) assert.deepEqual(new Set(await Promise.all(reads)), new Set([200]));
+  thaws[0]!();
+  await untilChecked(nodes[0]!, 2);
+  for (let i = 0; i < CALLERS; i++) assert.ok(countOf(nodes, `PUT /${i}/`) <= 1, `write ${i} has run twice`);
+}
+
+async function newRequestsAvoidIt(t: TestContext, certificates: CertificateFolder | null): Promise<void> {
+  const { nodes, send } = await startBalanced(t, certificates);
+  nodes[0]!.freeze();
+  await sleep(LONGEST_HARMLESS_STALL_MS);
+  assert.deepEqual(new Set(await Promise.all(times(CALLERS, () => send('PUT', '/new')))), new Set([200]));
+}
+
+async function stallFailsNothing(t: TestContext, certificates: CertificateFolder | null): Promise<void> {
+  const { nodes, send } = await startBalanced(t, certificates);
+  const writes = times(CALLERS, (i) => send('PUT', `/slow/${i}`));
+  await until('the writes have arrived', () => countOf(nodes, 'PUT /slow') === CALLERS);
+  const stall = async (node: StandIn): Promise<void> => {
+    // The worst moment for a stall is the start of a check.
+    const thaw = await new Promise<() => void>((resolve) => {
+      node.onCheck = () => {
+        node.onCheck = () => {};
+        resolve(node.freeze());
+      };
+    });
+    await sleep(LONGEST_HARMLESS_STALL_MS);
+    thaw();
+    node.finishSlowRequests();
+  };
+  await Promise.all(nodes.map(stall));
+  assert.deepEqual(new Set(await Promise.all(writes)), new Set([200]));
+  assert.equal(countOf(nodes, 'PUT /slow'), CALLERS);
+}
+
+async function unreadyNodeFinishes(t: TestContext, certificates: CertificateFolder | null): Promise<void> {
+  const { nodes, send } = await startBalanced(t, certificates);
+  const writes = times(CALLERS, (i) => send('PUT', `/slow/${i}`));
+  await until('the writes have arrived', () => countOf(nodes, 'PUT /slow') === CALLERS);
+  const stopping = nodes.find((node) => countOf([node], 'PUT /slow') > 0)!;
+  stopping.isReady = false;
+  await untilChecked(stopping, 10);
+  await Promise.all(times(CALLERS, () => send('PUT', '/new')));
+  assert.equal(countOf([stopping], 'PUT /new'), 0);
+  for (const node of nodes) node.finishSlowRequests();
+  assert.deepEqual(new Set(await Promise.all(writes)), new Set([200]));
+}
+
+/** Two backends check `readyz`, so each gets about half of these checks. */
+function untilChecked(node: StandIn, count: number): Promise<void> {
+  const wanted = node.checks + count;
+  return until(`${count} checks have arrived`, () => node.checks >= wanted);
+}
+
+const CASES = {
+  'the other nodes keep serving while one is frozen, also beside many watches': othersKeepServing,
+  'the requests at a frozen node end, and no write is repeated': requestsEnd,
+  'a frozen node gets no new requests shortly before its requests end': newRequestsAvoidIt,
+  'a stall of 3 s fails no write': stallFailsNothing,
+  'a node that is not ready gets no new requests, but finishes those that it has': unreadyNodeFinishes,
+};
+
+test('deploy/: haproxy tells a frozen node from one that stalls or stops', { concurrency: true }, async (t) => {
+  const obstacle = missing('haproxy');
+  if (obstacle !== false) return t.skip(obstacle);
+  const files = { 'haproxy.cfg': null, 'haproxy-tls.cfg': await CertificateFolder.make(t, '127.0.0.1', ['n1']) };
+  await Promise.all(
+    Object.entries(files).flatMap(([file, certificates]) =>
+      Object.entries(CASES).map(([name, check]) => t.test(`${file}: ${name}`, (u) => check(u, certificates))),
+    ),
+  );
+});
