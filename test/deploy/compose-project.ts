@@ -93,7 +93,11 @@ export class ComposeProject {
   async whilePaused(node: NodeName, work: () => Promise<void>): Promise<void> {
     const container = await this.#container(node);
     await this.#engine('pause', container);
-    await work().finally(() => this.#engine('unpause', container));
+    try {
+      await work();
+    } finally {
+      await this.#engine('unpause', container);
+    }
     await this.untilReady(node);
   }
 
