@@ -24,8 +24,8 @@ x-node: &node # n1 builds the image for all. It is never looked for in a registr
   security_opt: ['no-new-privileges:true']
   depends_on: { certificates: { condition: service_completed_successfully } }
 
-x-environment:
-  &environment # A node with an empty volume joins the running cluster. Only three empty nodes form a new one.
+# A node with an empty volume joins the running cluster. Only three empty nodes form a new one.
+x-environment: &environment
   CAIRN_DISCOVER: n1=n1:9091,n2=n2:9091,n3=n3:9091
   # The load balancer and Prometheus connect to the management port.
   CAIRN_MANAGEMENT_HOST: 0.0.0.0
