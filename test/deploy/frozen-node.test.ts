@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Agent, type RequestListener } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import test, { type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CertificateFolder } from '../integration/certificate-folder.js';
@@ -14,6 +15,8 @@ import { startLoadBalancer, type NodeAddress } from './load-balancer.js';
 import { missing } from './tool.js';
 
 const LONGEST_HARMLESS_STALL_MS = 3000;
+/** A shorter stall fails no check, and is less than the margin of a harmless stall. */
+const OWN_STALL_MS = 500;
 const CALLERS = 12;
 
 /** Stands in for a node. While it is frozen, the kernel accepts connections, but not even a TLS handshake completes. */
@@ -185,6 +188,22 @@ function untilChecked(node: StandIn, count: number): Promise<void> {
   return until(`${count} checks have arrived`, () => node.checks >= wanted);
 }
 
+/** If this process stalls, all stand-ins are frozen, which is not the case under test. Only then is a failure repeated. */
+async function repeatAfterOwnStall(t: TestContext, check: () => Promise<void>): Promise<void> {
+  const delays = monitorEventLoopDelay();
+  delays.enable();
+  try {
+    await check();
+  } catch (error) {
+    const stallMs = Math.round(delays.max / 1e6);
+    if (stallMs < OWN_STALL_MS) throw error;
+    t.diagnostic(`repeated, because the test has stalled for ${stallMs} ms`);
+    await check();
+  } finally {
+    delays.disable();
+  }
+}
+
 const CASES = {
   'the other nodes keep serving while one is frozen, also beside many watches': othersKeepServing,
   'the requests at a frozen node end, and no write is repeated': requestsEnd,
@@ -199,7 +218,9 @@ test('deploy/: haproxy tells a frozen node from one that stalls or stops', { con
   const files = { 'haproxy.cfg': null, 'haproxy-tls.cfg': await CertificateFolder.make(t, '127.0.0.1', ['n1']) };
   await Promise.all(
     Object.entries(files).flatMap(([file, certificates]) =>
-      Object.entries(CASES).map(([name, check]) => t.test(`${file}: ${name}`, (u) => check(u, certificates))),
+      Object.entries(CASES).map(([name, check]) =>
+        t.test(`${file}: ${name}`, (u) => repeatAfterOwnStall(u, () => check(u, certificates))),
+      ),
     ),
   );
 });
