@@ -98,8 +98,12 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
     const blocks = documentedBlocks('deploy.md', 'Back up with Compose');
     const [backUp, restore] = blocks.map((lines) => lines.replace('backup.tar', archive));
     await project.shell(backUp!);
+    // A second backup must not pass for complete because the first backup is there.
+    await project.run('n1', 'cairn', 'put', 'user:2', '"Bob"');
+    await project.shell(backUp!);
     await project.shell('docker compose down --volumes; docker compose up --detach --wait');
     await project.shell(restore!);
     assert.match(await project.run('n2', 'cairn', 'get', 'user:1'), /"Ann"/);
+    assert.match(await project.run('n2', 'cairn', 'get', 'user:2'), /"Bob"/);
   });
 });
