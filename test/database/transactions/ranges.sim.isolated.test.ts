@@ -53,10 +53,10 @@ function ifUnchanged(prefix: string, since: number, wish: Wish): Txn {
 }
 
 /** Clients put, delete and transact on few keys, some with a ttl, while others commit on ranges of those keys. */
-async function racingRanges(): Promise<void> {
-  const world = new TxnWorld(7, 3, LIMITS);
+async function racingRanges(seed: number): Promise<void> {
+  const world = new TxnWorld(seed, 3, LIMITS);
   const { cluster, scheduler } = world;
-  const [prng, reached] = [new Prng(7), new Reached()];
+  const [prng, reached] = [new Prng(seed), new Reached()];
   const keys = ['a:1', 'a:2', 'b:1', 'c:{1}:1', 'c:{1}:2'];
   const ranges = new RangeCommits({ cluster, scheduler, prng: prng.fork(), reached, keys, longestPauseMs: 15 });
   await world.start();
@@ -81,7 +81,12 @@ async function racingRanges(): Promise<void> {
   assert.equal(reached.counts().filter(([, count]) => count >= 3).length, 4, reached.table());
 }
 
-test('Rule compared-ranges-stay: a comparison holds exactly if its range is unchanged', racingRanges);
+/** Not every seed meets every bug. */
+async function racingUntilFailure(): Promise<void> {
+  for (let seed = 7; seed < 13; seed++) await racingRanges(seed);
+}
+
+test('Rule compared-ranges-stay: a comparison holds exactly if its range is unchanged', () => racingRanges(7));
 
 for (const bug of [
   'txn-range-not-locked',
@@ -92,7 +97,7 @@ for (const bug of [
 ] as const) {
   test(`Rule compared-ranges-stay: the checker of phantoms finds ${bug}`, async () => {
     plantMutations([bug]);
-    await assert.rejects(racingRanges(), /compared-ranges-stay/);
+    await assert.rejects(racingUntilFailure(), /compared-ranges-stay/);
   });
 }
 
