@@ -44,8 +44,10 @@ interface Loss {
 
 export class FileCheck {
   readonly #options: FileCheckOptions;
-  /** The newest segment at the last check. It is open only to recognize a replacement. */
+  /** The newest segment at the last check. It is open only to recognize a replacement or a truncation. */
   #segment: DiskFile | null = null;
+  /** A running node never changes the size of a segment. */
+  #segmentBytes = 0;
   readonly #damagedTables = new Set<number>();
   #running: Promise<DamagedFileJson[]> | null = null;
   #nextRepairMs = -Infinity;
@@ -156,14 +158,19 @@ export class FileCheck {
   async #findReplacedSegment(): Promise<string | null> {
     const { disk, log } = this.#options;
     const before = this.#segment;
-    if (before !== null && !(await before.isInPlace()) && log.segmentPaths.includes(before.path)) return before.path;
+    if (before !== null) {
+      const isWhole = (await before.isInPlace()) && (await before.size()) >= this.#segmentBytes;
+      if (!isWhole && log.segmentPaths.includes(before.path)) return before.path;
+    }
     const newest = log.segmentPaths.at(-1);
     if (newest === undefined || newest === before?.path) return null;
     this.#segment = await disk.open(newest, 'read').catch((error: unknown) => {
       if (error instanceof DiskError) return null;
       throw error;
     });
+    this.#segmentBytes = 0;
     await before?.close();
+    this.#segmentBytes = (await this.#segment?.size()) ?? 0;
     return null;
   }
 }

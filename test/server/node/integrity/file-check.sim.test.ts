@@ -50,6 +50,18 @@ for (const [files, pattern] of Object.entries({
   }
 }
 
+test('rule lost-files-stop-writes: a node loses nothing if its log is truncated', async () => {
+  const sim = await filled();
+  const file = sim.machine.disk.blocking.open(sim.node.log.segmentPaths.at(-1)!, 'write');
+  file.truncate(0);
+  file.sync();
+  file.close();
+  await sim.machine.scheduler.runFor(2500);
+  assert.equal((await sim.run(sim.put('after', '3'))).code, 'ok');
+  const copy = await startCopy(sim);
+  assert.deepEqual(await copy.run(copy.scan()), KEYS);
+});
+
 test('rule lost-files-stop-writes: a node serves only reads while its directory is replaced, and says why', async () => {
   let isInPlace = true;
   const sim = await filled({ isDirectoryInPlace: () => Promise.resolve(isInPlace) });
