@@ -71,7 +71,7 @@ test('--discover must list this node with its peer port, and replaces --join', a
   for (const [wrong, message] of [
     [['--node-id', 'n5'], /must list this node/],
     [['--peer-port', '0'], /its --peer-port is 0/],
-    [['--join', '127.0.0.1:1'], / cannot be combined with --cluster, --join/],
+    [['--join', '127.0.0.1:1'], / cannot be combined with --cluster or --join/],
   ] as const) {
     assert.match(JSON.stringify(await failingServer([...flags, ...wrong])), message);
   }

@@ -48,13 +48,10 @@ function checkCluster(config: Config): void {
   }
 }
 
-function checkDiscover({ discover, cluster, join, advertiseHost, nodeId, peerPort }: Config): void {
+function checkDiscover({ discover, cluster, join, nodeId, peerPort }: Config): void {
   if (discover.length === 0) return;
-  if (cluster.length > 0 || join.length > 0 || advertiseHost !== '') {
-    throw new CairnError(
-      'configuration',
-      '--discover cannot be combined with --cluster, --join or --advertise-host, which it replaces',
-    );
+  if (cluster.length > 0 || join.length > 0) {
+    throw new CairnError('configuration', '--discover cannot be combined with --cluster or --join, which it replaces');
   }
   const own = discover.find((member) => member.nodeId === nodeId);
   if (own === undefined) {

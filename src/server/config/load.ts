@@ -89,8 +89,13 @@ export function loadConfig(sources: ConfigSources): Config {
   return { ...config, ...edgeSizes, partitions };
 }
 
-function ownVariables({ environment, warn }: ConfigSources, plugins: PluginSettings): ReadEnvironment['values'] {
+function ownVariables({ flags, environment, warn }: ConfigSources, plugins: PluginSettings): ReadEnvironment['values'] {
   const values = new Map(readEnvironment(environment, FLAGS).values);
+  // The Compose files set CAIRN_DISCOVER, and an override file adds its settings to theirs.
+  const preferred = ['cluster', 'join'].find((flag) => flags[flag] ?? values.get(flag));
+  if (preferred !== undefined && values.delete('discover')) {
+    warn?.(`CAIRN_DISCOVER is ignored, because --${preferred} or ${environmentName(preferred)} is set`);
+  }
   const text = values.get('plugins');
   if (text !== undefined && !namesPlugin(text, plugins)) {
     values.delete('plugins');

@@ -145,3 +145,23 @@ test('keys come from a file or from a command, and an empty flag does not turn e
 test('every option has a help text', () => {
   for (const name of Object.keys(OPTIONS) as OptionName[]) assert.ok(OPTIONS[name].help.length > 10, name);
 });
+
+test('--cluster and --join take precedence over CAIRN_DISCOVER, which the Compose files set', () => {
+  const members = 'n1=n1:9091,n2=n2:9091,n3=n3:9091';
+  for (const [flags, variables] of [
+    [{}, { CAIRN_CLUSTER: `${members},n4=n4:9091` }],
+    [{ cluster: members }, {}],
+    [{}, { CAIRN_NODE_ID: 'n4', CAIRN_CLUSTER: '', CAIRN_JOIN: 'n1:9091', CAIRN_ADVERTISE_HOST: 'n4' }],
+  ] as const) {
+    const warnings: string[] = [];
+    const environment = { ...variables, CAIRN_DISCOVER: members };
+    const config = loadConfig({ flags, environment, warn: (text) => warnings.push(text) });
+    assert.deepEqual(config, loadConfig({ flags, environment: variables }));
+    assert.match(warnings.join(), /^CAIRN_DISCOVER is ignored/);
+  }
+});
+
+test('CAIRN_DISCOVER still applies beside an empty CAIRN_CLUSTER, and beside CAIRN_ADVERTISE_HOST', () => {
+  const environment = { CAIRN_DISCOVER: 'n1=n1:9091,n2=n2:9091', CAIRN_CLUSTER: '', CAIRN_ADVERTISE_HOST: 'n1' };
+  assert.equal(loadConfig({ flags: {}, environment }).discover.length, 2);
+});
