@@ -54,12 +54,10 @@ services:
     environment:
       # The address of a killed container refuses nothing, so a request waits this long before it goes elsewhere.
       CONNECT_TIMEOUT: 200ms
-      WORKER_ID: '99'
-    # Other users may be unable to read the files of a clone. The process that serves runs as WORKER_ID.
+    # Other users may be unable to read the files of a clone. The process that serves is not root.
     user: root
     cap_drop: [ALL]
     cap_add: [DAC_OVERRIDE, KILL, SETGID, SETUID]
-    security_opt: ['no-new-privileges:true']
     command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg, -f, /usr/local/etc/haproxy/compose.cfg]
     ports:
       - '127.0.0.1:${CAIRN_HTTP_PORT:-8080}:8080'

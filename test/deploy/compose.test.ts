@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
@@ -105,5 +106,18 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
     await project.shell(restore!);
     assert.match(await project.run('n2', 'cairn', 'get', 'user:1'), /"Ann"/);
     assert.match(await project.run('n2', 'cairn', 'get', 'user:2'), /"Bob"/);
+  });
+
+  await t.test("an override file adds a node, and changes the balancer's user", needsDocker, async (t) => {
+    const environment = { CAIRN_NODE_ID: 'n4', CAIRN_CLUSTER: '', CAIRN_JOIN: 'n1:9091', CAIRN_ADVERTISE_HOST: 'n4' };
+    const services = {
+      n4: { extends: { file: 'compose.yaml', service: 'n2' }, environment, volumes: ['n4:/data'] },
+      haproxy: { user: String(process.getuid!() || 1000), security_opt: ['no-new-privileges:true'] },
+    };
+    const file = join(temporaryDirectory(t), 'override.yaml');
+    writeFileSync(file, JSON.stringify({ services, volumes: { n4: {} } }));
+    await project.shell(`docker compose -f compose.yaml -f ${file} up --detach --wait`);
+    const cluster = await fetch(`http://127.0.0.1:${project.managementPort}/api/v1/cluster`);
+    assert.match(await cluster.text(), /"n4"/);
   });
 });

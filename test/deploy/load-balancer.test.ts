@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import {
   Agent,
   createServer,
@@ -20,9 +20,10 @@ import { afterwards, inParallel, temporaryDirectory, until } from '../integratio
 import { call } from '../integration/http-call.js';
 import { startServer } from '../integration/server-process.js';
 import { TRY_ELSEWHERE_HEADERS } from '../../src/server/api/http/failover.js';
+import { projectRoot } from '../tidy/source-tree.js';
 import { NODES } from './deployed-cluster.js';
 import { LOAD_BALANCERS, startLoadBalancer, type NodeAddress } from './load-balancer.js';
-import { missing } from './tool.js';
+import { missing, runTool } from './tool.js';
 
 const NONE = '/api/v1/kv/none';
 
@@ -375,3 +376,15 @@ for (const kind of LOAD_BALANCERS) {
     }
   });
 }
+
+test("deploy/: haproxy-compose.cfg works after a user's copy of an earlier haproxy.cfg", (t) => {
+  const obstacle = missing('haproxy');
+  if (obstacle !== false) return t.skip(obstacle);
+  const directory = temporaryDirectory(t);
+  const servers = NODES.map((name) => `  server ${name} 127.0.0.1:8080 check\n`).join('');
+  writeFileSync(join(directory, 'own.cfg'), `backend cairn\n${servers}backend unready\n${servers}resolvers system\n`);
+  const shipped = readFileSync(join(projectRoot(), 'deploy/haproxy-compose.cfg'), 'utf8');
+  writeFileSync(join(directory, 'compose.cfg'), shipped.replaceAll(/ n\d:/g, ' 127.0.0.1:'));
+  const { status, output } = runTool('haproxy', ['-c', '-f', 'own.cfg', '-f', 'compose.cfg'], directory);
+  assert.equal(status, 0, output);
+});
