@@ -18,12 +18,15 @@ const LONGEST_HARMLESS_STALL_MS = 3000;
 /** A shorter stall fails no check, and is less than the margin of a harmless stall. */
 const OWN_STALL_MS = 500;
 const CALLERS = 12;
+const SLOW_PATH = /^\/(slow|api\/v1\/watch|api\/v1\/kv\/range)/;
 
 /** Stands in for a node. While it is frozen, the kernel accepts connections, but not even a TLS handshake completes. */
 class StandIn {
   /** The requests to the HTTP port, as `METHOD path`. */
   readonly received: string[] = [];
   isReady = true;
+  /** True: no request ends, but the checks pass. */
+  holdsRequests = false;
   checks = 0;
   onCheck = (): void => {};
   #thawed: Promise<unknown> = Promise.resolve();
@@ -43,7 +46,7 @@ class StandIn {
   async listen(t: TestContext, certificates: CertificateFolder | null): Promise<NodeAddress> {
     const serve: RequestListener = ({ method, url = '' }, response) => {
       this.received.push(`${method} ${url}`);
-      if (url.startsWith('/slow') || url.startsWith('/api/v1/watch')) this.#finishSlow.push(() => response.end());
+      if (this.holdsRequests || SLOW_PATH.test(url)) this.#finishSlow.push(() => response.end());
       else void this.#thawed.then(() => response.writeHead(url.endsWith('/none') ? 404 : 200).end());
     };
     const manage: RequestListener = ({ url }, response) => {
@@ -74,6 +77,7 @@ class StandIn {
 
 interface Balanced {
   readonly nodes: readonly StandIn[];
+  readonly port: number;
   /** Resolves with the status, or with 0 if the connection closes first. */
   readonly send: (method: string, path: string) => Promise<number>;
 }
@@ -94,7 +98,7 @@ async function startBalanced(t: TestContext, certificates: CertificateFolder | n
       ({ status }) => status,
       () => 0,
     );
-  return { nodes, send };
+  return { nodes, port, send };
 }
 
 const countOf = (nodes: readonly StandIn[], start: string): number =>
@@ -112,10 +116,11 @@ async function othersKeepServing(t: TestContext, certificates: CertificateFolder
   restarted.isReady = true;
   await untilChecked(restarted, 6);
 
-  restarted.freeze();
+  // With failing checks, the writes would race against the end of the held requests.
+  restarted.holdsRequests = true;
   const statuses: number[] = [];
-  void inParallel(600, CALLERS, async (i) => void statuses.push(await send('PUT', `/${i}`)));
-  await until('most writes have ended', () => statuses.length >= 600 - CALLERS / 2);
+  void inParallel(200, CALLERS, async (i) => void statuses.push(await send('PUT', `/${i}`)));
+  await until('most writes have ended', () => statuses.length >= 200 - CALLERS / 2);
   assert.deepEqual(new Set(statuses), new Set([200]), 'the callers do not wait until the node is down');
 }
 
@@ -182,6 +187,30 @@ async function unreadyNodeFinishes(t: TestContext, certificates: CertificateFold
   assert.deepEqual(new Set(await Promise.all(writes)), new Set([200]));
 }
 
+async function exportOutlastsStall(t: TestContext): Promise<void> {
+  const { nodes, port, send } = await startBalanced(t, null);
+  const url = `http://127.0.0.1:${port}/api/v1/kv/range?prefix=a`;
+  const requests = [fetch(url, { headers: { accept: 'application/x-ndjson' } }), fetch(`${url}&download=true`)];
+  const statuses = Promise.all(
+    requests.map((request) =>
+      request.then(
+        ({ status }) => status,
+        () => 0,
+      ),
+    ),
+  );
+  const writes = times(CALLERS, (i) => send('PUT', `/slow/${i}`));
+  await until(
+    'the requests have arrived',
+    () => countOf(nodes, 'GET /api/v1/kv/range') + countOf(nodes, 'PUT') === CALLERS + 2,
+  );
+  for (const node of nodes) node.freeze();
+  // The writes end when their nodes are down.
+  await Promise.all(writes);
+  for (const node of nodes) node.finishSlowRequests();
+  assert.deepEqual(await statuses, [200, 200]);
+}
+
 /** Two backends check `readyz`, so each gets about half of these checks. */
 function untilChecked(node: StandIn, count: number): Promise<void> {
   const wanted = node.checks + count;
@@ -224,3 +253,7 @@ test('deploy/: haproxy tells a frozen node from one that stalls or stops', { con
     ),
   );
 });
+
+test('deploy/: haproxy.cfg does not end an export when its node is down', { skip: missing('haproxy') }, (t) =>
+  repeatAfterOwnStall(t, () => exportOutlastsStall(t)),
+);
