@@ -60,7 +60,7 @@ function linesOf(block: string, find: Find): string[] {
   if (nodeVersion !== undefined) return httpServerLines((name) => find(`${name}-${nodeVersion}`));
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
-  if (block === 'results') return [...resultLines(find), '', ...comparisonLines(find)];
+  if (block === 'results') return [...resultLines(find), ...comparisonLines(find)];
   if (block === 'bursts') return burstLines(find);
   if (block === 'beyond-cache') return beyondCacheLines(find);
   if (block === 'lasting-load') return lastingLoadLines(find);

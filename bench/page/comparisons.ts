@@ -1,41 +1,31 @@
-// The README's comparisons with other stores. A table of docs/benchmarks.md has each of these figures too.
-import { numberText, seriesText } from '../runner/report.js';
+// The README's comparisons with other stores. Each range covers all lines of a table of docs/benchmarks.md.
+import { roundedText } from '../runner/report.js';
+import { median } from '../runner/statistics.js';
 import { TABLES } from './contents.js';
 import { NOT_MEASURED, type Find } from './markdown.js';
 
-const RATES: readonly (readonly [label: string, figure: string, peer: string])[] = [
-  ['Linearizable HTTP reads on three nodes', 'three-nodes-http-get', 'etcd'],
-  ['Durable HTTP writes on three nodes', 'three-nodes-http-put', 'etcd'],
-  [
-    'Half reads and half updates (YCSB A) over HTTP, on one node with 3 million keys',
-    'large-ycsb-a-mongodb',
-    'MongoDB',
-  ],
-];
-
 export function comparisonLines(find: Find): string[] {
+  const ratios = (table: string, peer: string): string => rangeText(find, table, peer);
   return [
-    ...RATES.map(([label, name, peer]) => `- ${label}: ${rateText(find, name, peer)}`),
-    `- The pause of writes after a crash of the leader: ${pauseText(find)}`,
-    `- Through [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${etcdPortText(find)}`,
+    `- [Cairn's own protocols](docs/benchmarks.md#a-small-store), on one and three nodes: ${ratios('etcd', 'etcd')}`,
+    `- [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${ratios('etcd-api', 'etcd')}`,
+    `- [YCSB on 3 million keys](docs/benchmarks.md#a-large-store): ${ratios('large', 'MongoDB')}`,
+    `- Pause of writes when the leader crashes: ${pauseText(find, 'failover-kill')}`,
+    `- Pause of writes when the leader freezes: ${pauseText(find, 'failover-freeze')}`,
   ];
 }
 
-function rateText(find: Find, name: string, peer: string): string {
+function rangeText(find: Find, table: string, peer: string): string {
+  const { peers, lines } = TABLES[table]!;
+  const names = lines.flatMap(([, ...figures]) => figures[peers.indexOf(peer)] ?? []);
+  const ratios = names.flatMap((name) => find(name)?.value ?? []);
+  if (ratios.length < names.length) return NOT_MEASURED;
+  return `**${roundedText(Math.min(...ratios))} to ${roundedText(Math.max(...ratios))} times** the rate of ${peer}`;
+}
+
+function pauseText(find: Find, name: string): string {
   const figure = find(name);
   if (figure === undefined || figure.reference === null) return NOT_MEASURED;
-  return `**${seriesText(figure.ours)}**, ${numberText(figure.value)} times the rate of ${peer}`;
-}
-
-function pauseText(find: Find): string {
-  const figure = find('failover-kill');
-  if (figure === undefined || figure.reference === null) return NOT_MEASURED;
-  return `**${seriesText(figure.ours)}**, against ${seriesText(figure.reference)} with etcd`;
-}
-
-function etcdPortText(find: Find): string {
-  const { lines } = TABLES['etcd-api']!;
-  const ratios = lines.flatMap(([, name]) => find(name!)?.value ?? []);
-  if (ratios.length < lines.length) return NOT_MEASURED;
-  return `${numberText(Math.min(...ratios))} to ${numberText(Math.max(...ratios))} times the rate of etcd`;
+  const [ours, etcd] = [figure.ours, figure.reference].map(({ rounds }) => roundedText(median(rounds)));
+  return `**${ours} ms**, against ${etcd} ms with etcd`;
 }

@@ -1,5 +1,5 @@
 // The tables that compare rates with the two targets. Every rate below its target is marked as missed.
-import { numberText } from '../runner/report.js';
+import { numberText, roundedText } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { spread, verdict } from '../runner/statistics.js';
 import { everydayFigureName } from '../server/everyday-calls.js';
@@ -15,27 +15,24 @@ import {
 import { markdownTable, NOT_MEASURED, type Find } from './markdown.js';
 
 const SENDERS = { binary: 'TypeScript client', 'http-lean': 'HTTP', http: 'HTTP with autocannon' } as const;
+const README_PROTOCOLS = ['binary', 'http-lean'] as const;
 
-/** The table with which the README's "Speed" begins. */
+/** The README's "Speed" begins with the bursts. HTTP reads beyond the cache follow, as they are nearest to a target. */
 export function resultLines(find: Find): string[] {
-  const { write, read } = OPERATIONS;
-  const row = (label: string, target: number, nameOf: (size: Size) => string): string[] => [
-    label,
-    `${numberText(target)} /s`,
-    ...SIZE_NAMES.map((size) => rateCell(find(nameOf(size)))),
-  ];
-  return markdownTable(
-    ['one node', 'target', 'values of 100 bytes', 'documents of 2 KB'],
-    [
-      row(`${write.title} in a burst`, write.target, (size) => targetFigureName('write', 'binary', size)),
-      row(`${write.title} under lasting load`, write.target, (size) => `lasting-load-${size}`),
-      row(`${read.title} in a burst`, read.target, (size) => targetFigureName('read', 'binary', size)),
-      row(`${read.title} beyond the cache`, read.target, (size) => beyondCacheFigureName('binary', size)),
-      row('HTTP writes in a burst', write.target, (size) => targetFigureName('write', 'http-lean', size)),
-      row('HTTP reads in a burst', read.target, (size) => targetFigureName('read', 'http-lean', size)),
-      row('HTTP reads beyond the cache', read.target, (size) => beyondCacheFigureName('http-lean', size)),
-    ],
+  const rates = (nameOf: (size: Size) => string): string[] =>
+    SIZE_NAMES.map((size) => rateCell(find(nameOf(size)), roundedText));
+  const body = Object.keys(OPERATIONS).flatMap((operation) =>
+    README_PROTOCOLS.map((protocol) => [
+      `${operation}s, ${SENDERS[protocol]}`,
+      ...rates((size) => targetFigureName(operation, protocol, size)),
+    ]),
   );
+  const [small, large] = rates((size) => beyondCacheFigureName('http-lean', size));
+  return [
+    ...markdownTable(['one node', 'values of 100 bytes', 'documents of 2 KB'], body),
+    '',
+    `- [HTTP reads beyond the cache](docs/benchmarks.md#reads-beyond-the-cache): ${small} with 100 bytes, ${large} with 2 KB`,
+  ];
 }
 
 export function burstLines(find: Find): string[] {
@@ -88,9 +85,9 @@ function slowestRoundCell(figure: Figure): string {
   return rateCell({ ...figure, value: spread(figure).lowest });
 }
 
-function rateCell(figure: Figure | undefined): string {
+function rateCell(figure: Figure | undefined, textOf = numberText): string {
   if (figure === undefined) return NOT_MEASURED;
-  const rate = `${numberText(figure.value)} /s`;
+  const rate = `${textOf(figure.value)} /s`;
   const footnote = figure.load !== undefined && isGeneratorLimit(figure.load) ? ' †' : '';
   return `${verdict(figure) === 'short' ? `**${rate} (missed)**` : rate}${footnote}`;
 }

@@ -1,7 +1,7 @@
 // Draws the chart of the README: one bar for each call, as a multiple of the other store's rate.
 import type { Figure } from './row.js';
 import { median, spread } from './statistics.js';
-import { numberText } from './report.js';
+import { roundedText } from './report.js';
 
 const YCSB_LABELS = {
   a: 'YCSB A: 50 % updates',
@@ -89,12 +89,12 @@ function barOf(figure: Figure, label: string, top: number, x: (ratio: number) =>
   const { value, ours } = figure;
   const { lowest, highest } = spread(figure);
   const [middle, baseline] = [top + BAR_HEIGHT / 2, top + BAR_HEIGHT - 5];
-  const rate = `${numberText(median(ours.rounds))} ${ours.unit}`;
+  const rate = `${roundedText(median(ours.rounds))} ${ours.unit}`;
   return [
     `<text x="${LEFT - 10}" y="${baseline}" text-anchor="end">${label}</text>`,
     `<rect x="${LEFT}" y="${top}" width="${x(value) - LEFT}" height="${BAR_HEIGHT}" fill="${value < 1 ? ORANGE : BLUE}"/>`,
     `<path d="M${x(lowest)} ${middle}H${x(highest)}" stroke="${INK}" stroke-width="2"/>`,
-    `<text x="${LEFT + BARS_WIDTH + 52}" y="${baseline}" text-anchor="end" font-weight="bold">${numberText(value)} x</text>`,
+    `<text x="${LEFT + BARS_WIDTH + 52}" y="${baseline}" text-anchor="end" font-weight="bold">${roundedText(value)} x</text>`,
     `<text x="${WIDTH - 16}" y="${baseline}" text-anchor="end">${rate}</text>`,
   ];
 }

@@ -81,6 +81,11 @@ export function numberText(value: number): string {
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }
 
+/** Two significant digits, for the README and its chart. The speed of a machine varies too much for more digits. */
+export function roundedText(value: number): string {
+  return value.toLocaleString('en', { minimumSignificantDigits: 2, maximumSignificantDigits: 2 });
+}
+
 export function json(results: readonly RowResult[], { quick, seconds, keys, partitions }: RunOptions): string {
   const rows = results.map((result) => ({
     ...result,

@@ -94,13 +94,10 @@ test('the table of failovers names the version of etcd', () => {
   assert.match(published(block('failover'), [figure]), /^\| the slowest put \| Cairn \| etcd 3\.4\.23 \|$/m);
 });
 
-test('a headline has the median rate and its ratio to the other store', () => {
-  const cairn = { name: 'Cairn', unit: '/s', rounds: [2000, 3000, 7000] };
-  const etcd = { name: 'etcd', unit: '/s', rounds: [2000, 2000, 2000] };
-  const figure = ratioFigure('three-nodes-http-get', '', { reach: 1, aim: 2, better: 'higher' }, cairn, etcd);
-  const lines = published(block('results'), [figure])
-    .split('\n')
-    .filter((line) => line.startsWith('- '));
-  assert.equal(lines[0], '- Linearizable HTTP reads on three nodes: **3,000 /s**, 1.50 times the rate of etcd');
-  assert.equal(lines[1], '- Durable HTTP writes on three nodes: not measured');
+test('a comparison of the README has the rounded range of its table, and needs all lines of that table', () => {
+  const figures = ['a', 'b', 'c', 'e'].map((mix, i) => cost(`large-ycsb-${mix}-mongodb`, [[46, 197, 8, 30][i]!], [10]));
+  const lineOf = (page: string) => /^- \[YCSB.*\): (.*)$/m.exec(page)![1];
+  assert.equal(lineOf(published(block('results'), figures)), '**0.80 to 20 times** the rate of MongoDB');
+  const incomplete = [...figures.slice(1), cost('failover-kill', [1], [1])];
+  assert.equal(lineOf(published(block('results'), incomplete)), 'not measured');
 });

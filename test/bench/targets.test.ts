@@ -42,7 +42,7 @@ test('the report says of each rate whether it is short, and whether the load gen
 test('the README has both sizes, and marks a rate that misses its target', () => {
   assertLine(
     published(block('results'), FIGURES),
-    '| linearizable reads in a burst | 50,000 /s | 80,000 /s | **40,000 /s (missed)** † |',
+    '| reads, TypeScript client | 80,000 /s | **40,000 /s (missed)** † |',
   );
 });
 

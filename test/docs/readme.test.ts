@@ -5,11 +5,13 @@ import test from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
+import { roundedText } from '../../bench/runner/report.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
 import { read } from './pages.js';
 
 const README = read('README.md');
+const SPEED = /^## Speed\n(.*?)^## /ms.exec(README)![1]!;
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const CLIENT = new URL('../../src/client/index.js', import.meta.url).href;
 const REVISION = /\b\d{15,16}\b/g;
@@ -52,16 +54,21 @@ async function outputOf(command: string, environment: Readonly<Record<string, st
   return output.trim();
 }
 
-test('the headline figures of the README are those of the benchmarks page', () => {
-  const rows = read('docs/benchmarks.md').split('\n');
-  const headlines = [...README.matchAll(/\*\*(.+)\*\*, ([\d.]+) times/g)];
-  assert.equal(headlines.length, 3);
-  for (const [headline, rate, ratio] of headlines) {
-    assert.ok(
-      rows.some((row) => row.includes(`| ${rate} |`) && row.includes(ratio!)),
-      headline,
-    );
-  }
+/** The lines of a generated table of the benchmarks page, without the table's head, as cells. */
+function tableOf(name: string): string[][] {
+  const block = new RegExp(`figures: ${name} -->(.*?)<!-- end`, 's').exec(read('docs/benchmarks.md'))![1]!;
+  const lines = block.split('\n').filter((line) => line.startsWith('|'));
+  return lines.slice(2).map((line) => line.slice(2, -2).split(' | '));
+}
+
+function rounded(cell: string): string {
+  return cell.replace(/[\d,.]+/, (number) => roundedText(Number(number.replaceAll(',', ''))));
+}
+
+test('the section on speed has at most 230 words', () => {
+  const words = SPEED.replace(/<!--.*?-->/g, '').split(/\s+/);
+  const count = words.filter((word) => /\w/.test(word)).length;
+  assert.ok(count <= 230, `${count} words`);
 });
 
 test('the README has one caption, which names one release and one machine', () => {
@@ -70,18 +77,21 @@ test('the README has one caption, which names one release and one machine', () =
   assert.doesNotMatch(captions[0], / and /);
 });
 
-test("the README's table of results has the rates of the benchmarks page, with each missed target", () => {
-  const table = /figures: results -->(.*?)<!-- end/s.exec(README)![1]!;
-  const rates = Array.from(table.matchAll(/^\|.*\/s \| (.+) \| (.+) \|$/gm), (row) => row.slice(1)).flat();
-  assert.equal(rates.length, 14);
-  for (const rate of rates) assert.ok(read('docs/benchmarks.md').includes(`| ${rate} `), rate);
+test('the README has the rounded rates of the benchmarks page, with each missed target', () => {
+  for (const [label, small, , large] of tableOf('bursts').filter(([label]) => !label!.includes('autocannon')))
+    assert.ok(SPEED.includes(`| ${label} | ${rounded(small!)} | ${rounded(large!)} |`), label);
+  const [, small, , large] = tableOf('beyond-cache').find(([label]) => label === 'HTTP')!;
+  assert.ok(SPEED.includes(`${rounded(small!)} with 100 bytes, ${rounded(large!)} with 2 KB`));
 });
 
-test('the README gives the range of the ratios that the benchmarks page has for the etcd port', () => {
-  const table = /figures: etcd-api -->(.*?)<!-- end/s.exec(read('docs/benchmarks.md'))![1]!;
-  const ratios = Array.from(table.matchAll(/([\d.]+)\** \(/g), ([, ratio]) => Number(ratio));
-  const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)} times`;
-  assert.ok(README.includes(range), range);
+test('the README gives the range of the ratios of each table that it cites, and both pauses', () => {
+  for (const table of ['etcd', 'etcd-api', 'large']) {
+    const ratios = tableOf(table).flatMap((cells) => /[\d.]+/.exec(cells.at(-1)!)?.map(Number) ?? []);
+    const range = `${roundedText(Math.min(...ratios))} to ${roundedText(Math.max(...ratios))} times`;
+    assert.ok(SPEED.includes(range), range);
+  }
+  for (const [label, ours, etcd] of tableOf('failover'))
+    assert.ok(SPEED.includes(`**${rounded(ours!)}**, against ${rounded(etcd!)}`), label);
 });
 
 test('the examples of the README print what it shows', async (t) => {
