@@ -46,12 +46,14 @@ interface View extends SerialEvent {
  * finds all that is below T. So nobody can have written between what it found and its own writes:
  * that would be a lost update or write skew.
  *
- * What only concerns one key is left to the linearizability checker.
+ * What only concerns one key is left to the linearizability checker. `laggedAt` has the times at which a leader
+ * extended a ttl (`GroupHost.clockLag`).
  */
 export function checkSerializable(
   operations: readonly Operation[],
   scans: readonly Scan[],
   transactions: readonly Transaction[],
+  laggedAt: readonly number[] = [],
 ): SerializabilityViolation | null {
   const writes = new KnownWrites(operations, scans, transactions);
   if (writes.repeated !== null) {
@@ -62,14 +64,14 @@ export function checkSerializable(
   const views: View[] = [];
   for (const scan of scans) {
     const view = viewOfScan(scan, keys);
-    const violation = checkShape(scan, view) ?? checkView(view, writes);
+    const violation = checkShape(scan, view) ?? checkView(view, writes, laggedAt);
     if (violation !== null) return violation;
     views.push(view);
   }
   for (const transaction of transactions) {
     if (!('at' in transaction.outcome)) continue;
     const view = viewOfTransaction(transaction, transaction.outcome);
-    const violation = checkComparisons(transaction, view) ?? checkView(view, writes);
+    const violation = checkComparisons(transaction, view) ?? checkView(view, writes, laggedAt);
     if (violation !== null) return violation;
     views.push(view);
   }
@@ -159,7 +161,7 @@ function checkComparisons({ call, outcome }: Transaction, view: View): Serializa
   );
 }
 
-function checkView(view: View, writes: KnownWrites): SerializabilityViolation | null {
+function checkView(view: View, writes: KnownWrites, laggedAt: readonly number[]): SerializabilityViolation | null {
   for (const item of view.items) {
     const violation = checkItem(item, view, writes);
     if (violation !== null) return violation;
@@ -173,7 +175,7 @@ function checkView(view: View, writes: KnownWrites): SerializabilityViolation | 
         : // A comparison may name a write that nobody else has seen.
           newest.revision < revision || (newest.revision === revision && newest.value !== null);
     if (!isShown) return missing(newest, revision, view, writes);
-    if (newest.revision === revision && endOf(newest) <= view.at) {
+    if (newest.revision === revision && endOf(newest) <= view.at && !mayBeExtended(newest, laggedAt)) {
       return fault('expired', view, `finds ${describeWrite(newest)}, which ended @${endOf(newest)}`);
     }
   }
@@ -212,4 +214,9 @@ function endOf({ revision, operation: { call } }: KnownWrite): number {
   return call.kind === 'put' && call.ttlMs !== undefined
     ? revision + Math.ceil(call.ttlMs) * REVISIONS_PER_MS
     : Infinity;
+}
+
+function mayBeExtended({ operation: { invoked, returned } }: KnownWrite, laggedAt: readonly number[]): boolean {
+  // The points of a history run ahead of the time by some microseconds.
+  return laggedAt.some((at) => invoked - 1000 <= at && at <= returned);
 }

@@ -33,7 +33,7 @@ export class HistoryViolation extends Error {
  * Throws a `HistoryViolation` for the first promise that the history breaks. `final` is what was
  * read of each key at the end, once all was healed and quiet; undefined when the run did not get
  * there. `clockSlack`: as in `checkStaleReads`; `reachedAt`: as in `expiriesOf`.
- * `authMaxAgeMs`: as in `checkAccess`.
+ * `authMaxAgeMs`: as in `checkAccess`; `laggedAt`: as in `checkSerializable`.
  */
 export function checkHistory(
   history: ClientHistory,
@@ -41,6 +41,7 @@ export function checkHistory(
   clockSlack = 1,
   reachedAt?: ReachedAt,
   authMaxAgeMs = Infinity,
+  laggedAt: readonly number[] = [],
 ): void {
   const { operations: told, transactions, scans, staleReads, watches, keys, shown } = history;
   const all = [...told, ...expiriesOf(told, shown, reachedAt)];
@@ -58,7 +59,7 @@ export function checkHistory(
   if (unguarded !== null) throw new HistoryViolation('access', unguarded);
   const untold = checkWatches(watches, operations, scans, transactions);
   if (untold !== null) throw new HistoryViolation('watch', untold);
-  const torn = checkSerializable(operations, scans, transactions);
+  const torn = checkSerializable(operations, scans, transactions, laggedAt);
   if (torn !== null) throw new HistoryViolation('serializability', `${torn.rule}: ${torn.message}`);
   const looks = scans.flatMap((scan) => looksOf(scan, keys));
   const disorder = checkLinearizable([...operations, ...looks]);

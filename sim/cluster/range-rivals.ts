@@ -57,11 +57,12 @@ export class RangeRivals {
 
   async #book(rival: number): Promise<void> {
     const seat = `rival-seat:${rival}`;
-    for (let round = 0; round < MAX_ROUNDS; round++) {
+    let maxRounds = MAX_ROUNDS;
+    for (let round = 0; round < maxRounds; round++) {
       const { seats, revision } = await this.#calls.insist(({ service }) => readSeats(service));
       if (seats.length >= SEATS || seats.includes(seat)) return;
       this.#commits++;
-      await this.#calls.ask(({ service }) => {
+      const outcome = await this.#calls.ask(({ service }) => {
         const compares = [rangeCompareOf(SEAT_RANGE, revision, service.partitionCount)];
         const txn: Txn = {
           kind: 'txn',
@@ -71,8 +72,11 @@ export class RangeRivals {
         };
         return write(service, rival % 4 === 0 ? withRetry(txn, `${seat}-${round}`) : txn);
       });
+      // A commit can take longer than a short history window. The rival has not lost such a round.
+      const lacksHistory = outcome instanceof CairnError && outcome.code === 'history_gone';
+      if (lacksHistory && this.#cluster.historyWindowMs < TIMEOUT_MS) maxRounds++;
     }
-    throw violation(`rival ${rival} has neither a seat nor a refusal after ${MAX_ROUNDS} commits`);
+    throw violation(`rival ${rival} has neither a seat nor a refusal after ${maxRounds} commits`);
   }
 }
 

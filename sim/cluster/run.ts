@@ -519,7 +519,7 @@ async function live(
   for (const { stories } of watchings) history.addWatches(stories);
   const clockSlack = faults.has('clock-drift') ? SLOWEST_CLOCK : 1;
   const authMaxAgeMs = (cluster.authMaxAgeMs + AUTH_AGE_POLL_MS) * clockSlack;
-  checkHistory(history, final, clockSlack, reachedAt, authMaxAgeMs);
+  checkHistory(history, final, clockSlack, reachedAt, authMaxAgeMs, cluster.laggedAt);
   if (access !== null) {
     if (!(await scheduler.runUntil(() => access.isKnown, REPLACE_MS))) {
       throw new Error(`liveness: not every node knows the rights ${REPLACE_MS} ms after everything was healed`);

@@ -171,6 +171,8 @@ export class SimCluster {
   loggedInMs = -Infinity;
   /** Call its `look` method whenever a clock is changed. */
   readonly clocks: ClockCeiling;
+  /** The times, in microseconds, at which a node has extended ttls because it did not know its peers' clocks yet. */
+  readonly laggedAt: number[] = [];
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
   readonly #swarm: Swarm;
@@ -267,6 +269,10 @@ export class SimCluster {
   /** All machines but those whose nodes were removed. */
   get hosts(): readonly Host[] {
     return this.#hosts;
+  }
+
+  get historyWindowMs(): number {
+    return this.#swarm.limits.historyWindowMs;
   }
 
   get reached(): Reached {
@@ -534,6 +540,16 @@ export class SimCluster {
     if (node.log.recovered.tornBytes > 0) this.#reached.count('torn tails');
     if (host.isJoiner && !host.hasJoined) this.#reached.count('nodes joined');
     host.hasJoined = true;
+    this.#recordClockLag(node.host);
+  }
+
+  #recordClockLag(host: LocalNode['host']): void {
+    const get = (): number => {
+      const lag = Reflect.get(Object.getPrototypeOf(host) as object, 'clockLag', host) as number;
+      if (lag > 0) this.laggedAt.push(this.#scheduler.nowMs * 1000);
+      return lag;
+    };
+    Object.defineProperty(host, 'clockLag', { get });
   }
 
   // --- Nodes that come and go.

@@ -203,7 +203,8 @@ class ZoneRun {
     this.#watching.stop();
     await this.#run(watching);
     this.#history.addWatches(this.#watching.stories);
-    checkHistory(this.#history, final, 1, (wallMs) => cluster.clocks.reachedAtMs(wallMs) * 1000);
+    const reachedAt = (wallMs: number): number => cluster.clocks.reachedAtMs(wallMs) * 1000;
+    checkHistory(this.#history, final, 1, reachedAt, Infinity, cluster.laggedAt);
     await this.#attached.finish(newest);
     await this.#until('every replica applies everything', () => areLevel(cluster));
     await this.#run(checkSameState(cluster, this.#workload.keys));

@@ -435,3 +435,13 @@ for (const [name, spoil] of SPOILERS) {
     assert.ok(spoilt > SEEDS / 4, `${spoilt} histories had a place for it`);
   });
 }
+
+test('a value may outlive its ttl only if a clock lagged while the value was written', () => {
+  const { transactions } = history(
+    txn(5000, 6000, ask({}, [], { a: { value: 'x', ttlMs: 1 } }), told('committed', 1)),
+    txn(7000, 8000, ask({ a: 1 }, [], { b: 'y' }), told('committed', 5000)),
+  );
+  const ruleWith = (laggedAt: number) =>
+    checkSerializable(transactions.flatMap(partsOf), [], transactions, [laggedAt])?.rule;
+  assert.deepEqual([3000, 5500, 6500].map(ruleWith), ['expired', undefined, 'expired']);
+});
