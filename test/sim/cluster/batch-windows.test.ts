@@ -126,7 +126,7 @@ test('when the faster follower stops, writes wait for one batch and then go to t
 test('Rule deferred-messages-follow: steady writes extend a window, up to its limit', async (t) => {
   const world = await WrittenCluster.open(t);
   const lags = world.followers.map(() => 0);
-  for (let i = 0; i < 5 * MAX_BATCH_WINDOW_MS; i++) {
+  for (let i = 0; i < 20 * MAX_BATCH_WINDOW_MS; i++) {
     void world.put(world.leader, 'k', 'v');
     await world.scheduler.runFor(1);
     const { appliedIndex } = world.group(world.leader, 0);

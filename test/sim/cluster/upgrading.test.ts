@@ -28,7 +28,7 @@ test('queries hold in an upgrade, and indexes and etcd wait for it (rule nothing
     'etcd enable not_implemented',
     'etcd txn response',
   ]);
-  await runUpgrade(2, reached, new Prng(2), new Prng(3));
+  for (const seed of SEEDS.slice(0, 3)) await runUpgrade(seed, reached, new Prng(seed), new Prng(seed + 1));
   reached.assertAll();
 });
 
