@@ -91,6 +91,9 @@ for (const server of ['auto', 'node']) {
     const staleGet = { key, consistency: wire.Consistency.STALE };
     await watcher!.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
     await staleReader!.call({ id: 2, get: staleGet });
+    // Clients send these requests whatever their calls need.
+    await staleReader!.call({ id: 10, ping: {} });
+    await staleReader!.call({ id: 11, clusterMap: {} });
     const [newWatcher, mirror] = [0, 1].map(() => new RawClient(t, host, clientPort, PROTOCOL_MINOR)) as [
       RawClient,
       RawClient,
@@ -216,4 +219,12 @@ test('a node that cannot check rights without a leader lets a browser go on reco
   assert.deepEqual([resumed.status, resumed.headers.get('content-type')], [200, 'text/event-stream; charset=utf-8']);
   assert.match(await resumed.text(), /^retry: \d+\n\nevent: error\ndata: \{.*"code":"unavailable".*\}\n\n$/);
   assert.equal((await watch({})).status, 503);
+  await t.test('it sends a stale read to another node, because it cannot serve that read', () =>
+    until('the read is sent elsewhere', async () => {
+      const url = `http://${cluster.host}:${cluster.servers.get('n1')!.httpPort}${STALE_GET}`;
+      const response = await fetch(url, { headers: { Authorization: `Bearer ${token}`, ...FAILOVER } });
+      await response.text();
+      return response.headers.has('x-cairn-cut-off');
+    }),
+  );
 });

@@ -2,18 +2,20 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
-import { CAN_KEEP_FIELDS_FAST, keepFieldsFast } from '../../../src/platform/process/fast-fields.js';
+import { CAN_KEEP_FIELDS_FAST } from '../../../src/platform/process/fast-fields.js';
 import { garbageCollector } from '../../../src/platform/process/garbage-collector.js';
 import { MergingCursor } from '../../../src/storage/lsm/cursors/merging-cursor.js';
+import { temporaryDirectory } from '../../integration/data-directory.js';
+import { startInProcess } from '../../integration/node-in-process.js';
 
 const skip = !CAN_KEEP_FIELDS_FAST && 'this Node.js lacks the flag';
 
-test('a cursor keeps fast fields although collections free all earlier cursors', { skip }, () => {
+test('in a node, a cursor keeps fast fields although collections free all earlier cursors', { skip }, async (t) => {
+  await (await startInProcess(temporaryDirectory(t), [])).stop();
   setFlagsFromString('--allow-natives-syntax');
   const isFast = runInThisContext('(object) => %HasFastProperties(object)') as (object: object) => boolean;
   const collect = garbageCollector();
   const isNewCursorFast = (): boolean => isFast(new MergingCursor([]));
-  keepFieldsFast();
   for (let job = 0; job < 12; job++) {
     assert.ok(isNewCursorFast(), `job ${job}`);
     collect();

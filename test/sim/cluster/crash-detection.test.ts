@@ -86,6 +86,20 @@ test('rule rivals-give-way: the follower with the longer log wins at once, altho
   }
 });
 
+test('rule rivals-give-way: the survivors share the partitions of a killed leader', async () => {
+  for (const seed of SEEDS) {
+    const world = await World.start(seed, 32);
+    const { followers } = world;
+    // Both survivors notice the crash at the same moment, so they are rivals in every partition.
+    const successors = await world.expectFailover(100, (leader) => {
+      world.cutOff(leader);
+      world.scheduler.schedule(5, () => followers.forEach(({ running }) => running!.node.host.peerGone(leader.name)));
+    });
+    const share = successors.filter((host) => host === successors[0]).length / successors.length;
+    assert.ok(share > 0.25 && share < 0.75, `one survivor leads ${share} of ${successors.length} partitions`);
+  }
+});
+
 test('rule reset-deposes-no-leader: no election follows when all connections of the leader are reset', async () => {
   for (const seed of SEEDS) {
     const world = await World.start(seed, 1);
