@@ -142,8 +142,12 @@ for (const server of ['auto', 'node']) {
       );
       assert.equal(writer!.responsesTo(0).length, 1);
     });
-    await t.test('a client that leaves by itself keeps its connection and its watch', () => {
-      assert.deepEqual(newWatcher.responsesTo(0), []);
+    await t.test('a client that moves its watches by itself gets the notice, but keeps its watch', () => {
+      assert.deepEqual(
+        newWatcher.responsesTo(0).map(({ error }) => error?.code),
+        ['shutting_down'],
+      );
+      assert.ok(!newWatcher.socket.destroyed);
       assert.ok(newWatcher.responsesTo(2).every(({ watch }) => watch));
     });
     await t.test('the stream of a mirror ends', () =>

@@ -90,7 +90,7 @@ type State =
 /** These requests do not show whether a client needs leaders. */
 const AUXILIARY: ReadonlySet<Body> = new Set(['ping', 'clusterMap', 'rights', 'rangeMore', 'rangeStop']);
 
-/** From this protocol version on, a client leaves a node that is cut off as soon as another node can serve. */
+/** From this protocol version on, a client moves a stalled watch as soon as another node can serve it. */
 const MINOR_WITH_FAILOVER = 16;
 
 export class ClientConnection implements Session {
@@ -121,7 +121,7 @@ export class ClientConnection implements Session {
   #wantsKeepalive = false;
   readonly #use = new ConnectionUse();
   /** False for older clients, and for mirrors of every version. */
-  #leavesByItself = false;
+  #keepsStreams = false;
   /** The client was asked to connect again, so the connection closes as soon as it is idle. */
   #isLetGo = false;
 
@@ -346,7 +346,7 @@ export class ClientConnection implements Session {
       if (host.draining) throw shuttingDown();
       this.#state = 'open';
       this.#helloId = request.id;
-      this.#leavesByItself = (hello.versionMinor ?? 0) >= MINOR_WITH_FAILOVER;
+      this.#keepsStreams = (hello.versionMinor ?? 0) >= MINOR_WITH_FAILOVER;
       this.#underWay.isFromPlugin = hello.clientName === PLUGIN_CLIENT_NAME;
       this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
       this.answer({ id: request.id, hello: response });
@@ -370,7 +370,7 @@ export class ClientConnection implements Session {
         throw new CairnError('not_implemented', 'this node does not support this kind of request; upgrade the node');
       }
       const fields = request[body]!;
-      if (body === 'mirror') this.#leavesByItself = false;
+      if (body === 'mirror') this.#keepsStreams = false;
       if (!AUXILIARY.has(body))
         this.#use.note('consistency' in fields && fields.consistency === wire.Consistency.STALE);
       operationOf(body).request.handle(this, request, fields);
@@ -698,14 +698,15 @@ export class ClientConnection implements Session {
     this.answer({ id: CONNECTION_ID, error: errorToWire(shuttingDown()) });
   }
 
-  /** The node is cut off. Clients of all releases connect again after the notice of a shutdown, and resume their streams. */
+  /** The node is cut off. Clients of all releases connect again after the notice of a shutdown. */
   letGo(): void {
-    if (this.#state !== 'open' || this.#leavesByItself || this.#use.isOnlyStale) return;
+    if (this.#state !== 'open' || this.#use.isOnlyStale) return;
     const reason = new CairnError('shutting_down', 'the node is cut off from its cluster; connect again');
     if (!this.#isLetGo) this.answer({ id: CONNECTION_ID, error: errorToWire(reason) });
     this.#isLetGo = true;
     // The client gets a whole sweep to leave by itself.
     this.#active = true;
+    if (this.#keepsStreams) return;
     for (const stream of this.#streams.values()) if (stream.isStalled) stream.interrupt(reason);
   }
 
