@@ -29,7 +29,8 @@ async function catchesUp(fault: (typeof FAULTS)[number]): Promise<boolean> {
   const write = async (): Promise<void> => assert.equal(await world.run(world.put(leader, key!, 'value')), 'ok');
   // What is lost is what the follower wrote last.
   for (let i = 0; i < 5; i++) await write();
-  const undo = inflict(cluster, new Prng(1), new ClientHistory(() => scheduler.nowMs))!;
+  // With this seed, `loseTail` damages the last record instead of deleting the segment.
+  const undo = inflict(cluster, new Prng(2), new ClientHistory(() => scheduler.nowMs))!;
   for (let i = 0; i < 5; i++) await write();
   await world.run(Promise.resolve(undo()));
   assert.equal(cluster.reached.get(counter), 1);
