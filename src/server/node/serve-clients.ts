@@ -287,7 +287,8 @@ export function clusterMapOf({ host, membership, copies, directory, peers }: Nod
     membership.map,
     host.groups.map((group) => (host.isLogHanging ? null : host.leaderOf(group))),
     (member) => copies.isCurrentAddress(member),
-    host.groups.map((group) => votersOf(group, directory)),
+    // A replica that is catching up may not know its voters, so it names none, and no client returns to its node.
+    host.groups.map((group) => (host.catchUp.isLagging(group) ? [] : votersOf(group, directory))),
     peers.peerIds.filter((nodeId) => !peers.isResponding(nodeId)),
   );
 }

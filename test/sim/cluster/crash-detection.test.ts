@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { clusterMapOf } from '../../../src/server/node/serve-clients.js';
 
 const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 3) }, (_, i) => i + 1);
 
@@ -123,7 +124,11 @@ test('rule caught-up-means-applied: a returning node lags until it has the entri
   const { commitIndex } = world.group(leader, 0).raft;
   world.cluster.network.streams.setLink(leader.name, gone.name, { bytesPerMs: 40 });
   await world.run(world.cluster.start(gone));
+  const voterCount = () => clusterMapOf(gone.running!.node).voters![0]!.nodes!.length;
+  await world.until('the node knows its leader', () => world.group(gone, 0).raft.leader !== 0);
+  assert.equal(voterCount(), 0, 'no client returns to the node yet');
   await world.until('the node has caught up', () => !isLagging(gone));
+  assert.equal(voterCount(), 3);
   assert.ok(world.group(gone, 0).appliedIndex >= commitIndex);
   for (let i = 0; i < 50; i++) {
     await world.run(world.put(leader, 'a', 'b'));

@@ -26,11 +26,13 @@ export class CatchUp {
     this.#options = options;
   }
 
-  /** The local replicas that hear no leader, or are catching up. */
+  /** Whether the local replica hears no leader, or is catching up. */
+  isLagging(group: Group): boolean {
+    return group.isPresent && !(isFollowing(group) && (group.isServing || this.#states.get(group) === 'caught-up'));
+  }
+
   get laggingCount(): number {
-    const hasCaughtUp = (group: Group): boolean =>
-      isFollowing(group) && (group.isServing || this.#states.get(group) === 'caught-up');
-    return this.#options.groups.filter((group) => group.isPresent && !hasCaughtUp(group)).length;
+    return this.#options.groups.filter((group) => this.isLagging(group)).length;
   }
 
   tick(group: Group): void {
