@@ -113,11 +113,15 @@ export class FileCheck {
   }
 
   async #findInDirectories(): Promise<Loss | null> {
-    const { disk, dataDir, isDirectoryInPlace } = this.#options;
-    for (const path of [dataDir, logDirectory(dataDir), `${dataDir}/${TABLES_DIRECTORY}`])
-      if (!(await disk.exists(path))) return { what: path };
+    const { disk, engine, dataDir, isDirectoryInPlace } = this.#options;
+    for (const path of [dataDir, logDirectory(dataDir)]) if (!(await disk.exists(path))) return { what: path };
     const remedy = 'If only LOCK is gone, restart this node. Otherwise move the directory back. If you cannot';
-    return (await isDirectoryInPlace()) ? null : { what: `${dataDir} or its file LOCK`, remedy };
+    if (!(await isDirectoryInPlace())) return { what: `${dataDir} or its file LOCK`, remedy };
+    const tables = `${dataDir}/${TABLES_DIRECTORY}`;
+    if (await disk.exists(tables)) return null;
+    // The folder of a small store is empty, and cleanup jobs remove empty folders.
+    const repair = (): Promise<void> => disk.makeDirectory(tables).then(() => disk.syncDirectory(dataDir));
+    return engine.damage.liveTables().length === 0 ? { what: tables, repair } : { what: tables };
   }
 
   async #findInMetadata(): Promise<Loss | null> {
