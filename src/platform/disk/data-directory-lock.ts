@@ -74,6 +74,8 @@ export class DataDirectoryLock {
       }
       return files.length === 0 ? null : lock;
     } catch (error) {
+      // The second file belongs to root if `sudo cairn auth reset` has created it.
+      if (lock.#descriptors.size === 1 && (error as NodeJS.ErrnoException).code === 'EACCES') return lock;
       lock.release();
       throw error;
     }
@@ -97,7 +99,9 @@ export class DataDirectoryLock {
   #take(name: string): void {
     const file = path.join(this.#directory, name);
     const descriptor = this.#open(file, fs.constants.O_RDWR | fs.constants.O_CREAT);
-    if (lockOrThrow(descriptor, file)) return writeHolder(descriptor);
+    // Tools that deduplicate files would turn equal files into one file, which cannot be locked twice.
+    const text = name === LOCK_FILE ? `${process.pid}\n` : `process ${process.pid}\n`;
+    if (lockOrThrow(descriptor, file)) return writeHolder(descriptor, text);
     // Readers do not write their process id.
     const holder = tryLock(descriptor, { shared: true }) ? '`cairn salvage`' : holderOf(descriptor);
     throw new CairnError('configuration', `data directory ${this.#directory} is in use by ${holder}`);
@@ -113,9 +117,9 @@ function lockOrThrow(descriptor: number, file: string): boolean {
 }
 
 /** Overwrites before it truncates, because a full disk may not give the file's block back. */
-function writeHolder(descriptor: number): void {
+function writeHolder(descriptor: number, text: string): void {
   try {
-    fs.ftruncateSync(descriptor, fs.writeSync(descriptor, `${process.pid}\n`, 0));
+    fs.ftruncateSync(descriptor, fs.writeSync(descriptor, text, 0));
   } catch {
     // The process id only serves an error message, and must not keep a node on a full disk from starting.
   }
@@ -124,6 +128,6 @@ function writeHolder(descriptor: number): void {
 function holderOf(descriptor: number): string {
   const bytes = Buffer.alloc(HOLDER_BYTES);
   const text = bytes.toString('latin1', 0, fs.readSync(descriptor, bytes, 0, HOLDER_BYTES, 0));
-  const match = /^(\d+)\n$/.exec(text);
+  const match = /^(?:process )?(\d+)\n$/.exec(text);
   return match === null ? 'another process' : `process ${match[1]}`;
 }

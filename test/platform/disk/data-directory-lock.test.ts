@@ -42,6 +42,13 @@ test('a directory stays locked after its file LOCK was removed', () =>
     DataDirectoryLock.acquire(directory).release();
   }));
 
+test('the two lock files differ, so that no deduplication links them', () =>
+  inDirectory(async (directory) => {
+    DataDirectoryLock.acquire(directory).release();
+    const read = (name: string): Promise<string> => fs.readFile(path.join(directory, name), 'utf8');
+    assert.notEqual(await read('LOCK'), await read('cairn.owner'));
+  }));
+
 test('a lock is not in place in another directory with its file, or in its directory with another file', () =>
   inDirectory(async (parent) => {
     const [data, moved] = [path.join(parent, 'data'), path.join(parent, 'moved')];

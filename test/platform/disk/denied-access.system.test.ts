@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { SMALL, temporaryDirectory } from '../../integration/data-directory.js';
 import { CAIRN, FREE_PORTS, startServer } from '../../integration/server-process.js';
@@ -49,6 +49,15 @@ test('a file of another user inside the data directory is named', async (t) => {
     const error = serveError(directory);
     assert.ok(error.includes(`${join(directory, name)} belongs to user 0`), `${name}: ${error}`);
   }
+});
+
+test('the owner can salvage a directory whose second lock file belongs to root', async (t) => {
+  const directory = await directoryOfRoot(t);
+  if (directory === null) return;
+  spawnSync('chown', ['-R', String(NOBODY), dirname(directory)]);
+  fs.chownSync(join(directory, 'cairn.owner'), 0, 0);
+  const words = [CAIRN, 'salvage', `${directory}-saved`, '--data-dir', directory];
+  assert.equal(spawnSync(process.execPath, words, { ...AS_NOBODY, env: {} }).status, 0);
 });
 
 test('no change of owner is advised for a folder above the data directory', async (t) => {
