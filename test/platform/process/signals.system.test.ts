@@ -32,6 +32,13 @@ function start(t: TestContext, words: readonly string[]) {
   return { child, exited, output: () => output };
 }
 
+async function startNode(t: TestContext, nodeFlags: readonly string[] = [], flags: readonly string[] = []) {
+  const words = ['serve', '--data-dir', temporaryDirectory(t), ...FREE_PORTS, ...SMALL, ...flags];
+  const node = start(t, [...nodeFlags, CAIRN, ...words]);
+  await until('the node is ready', () => node.output().includes('"ready"'));
+  return node;
+}
+
 /** Resolves when the import has written a key, and waits for more input. */
 async function startImport(t: TestContext, ...nodeFlags: string[]) {
   const endpoints = ['--endpoints', await endpointOfNode(t)];
@@ -70,9 +77,10 @@ function serve(t: TestContext): string {
 }
 
 test('a node without a terminal ignores SIGHUP', async (t) => {
-  const server = await startServer(temporaryDirectory(t), SMALL);
-  server.child.kill('SIGHUP');
-  assert.equal(await server.stop('SIGTERM'), 0);
+  const { child, exited } = await startNode(t);
+  child.kill('SIGHUP');
+  child.kill('SIGTERM');
+  assert.deepEqual(await exited, [0, null]);
 });
 
 test('an import without a terminal goes on after SIGHUP', async (t) => {
@@ -95,6 +103,25 @@ test('a node under nohup outlives its terminal, even if its input is a pipe', as
   process.kill(pid, 'SIGTERM');
   await until('the node has ended', () => /exit \d+/.test(log()));
   assert.match(log(), /exit 0/);
+});
+
+test('a node ends with SIGHUP if a script in a terminal reads its output, but not under nohup', async (t) => {
+  if (obstacle !== false) return t.skip(obstacle);
+  const ending = await hangUp(t, `{ ${serve(t)} </dev/null; echo "node $?"; } 2>&1 | cat`, /"ready"/);
+  await until('the node has ended', () => ending.log().includes('node 129'));
+  const { pid, log } = await hangUp(t, `{ nohup ${serve(t)}; echo "node $?"; } 2>&1 | cat`, /"ready"/);
+  process.kill(pid, 'SIGTERM');
+  await until('the node has ended', () => /node \d+\n/.test(log()));
+  assert.match(log(), /node 0\n/);
+});
+
+test('an import under nohup ends with SIGHUP if its file is a pipe that the terminal cuts off', async (t) => {
+  if (obstacle !== false) return t.skip(obstacle);
+  const pipe = join(temporaryDirectory(t), 'pipe');
+  const command = cairn(`import ${pipe} --endpoints ${await endpointOfNode(t)}`);
+  const writer = `{ echo opened >&2; exec sleep 600; } >${pipe}`;
+  const { log } = await hangUp(t, `mkfifo ${pipe}; ${writer} & nohup ${command}`, /opened/);
+  await until('the import has ended', () => log().includes('exit 129'));
 });
 
 test('a command ends with SIGHUP if its input is a pipeline that the terminal cuts off', async (t) => {

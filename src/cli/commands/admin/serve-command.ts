@@ -6,7 +6,7 @@ import type { OptionDefinition } from '../../../server/config/option-definition.
 import { configWarnings, ignoredVariables, loadConfig } from '../../../server/config/load.js';
 import { environmentName } from '../../../server/config/option-names.js';
 import { machineLimits } from '../../../platform/process/machine-limits.js';
-import { usesTerminal } from '../../../platform/process/signals.js';
+import { outlivesTerminal } from '../../../platform/process/signals.js';
 import { explainDeniedAccess } from '../../../platform/disk/denied-access.js';
 import { findPluginModule } from '../../../platform/plugins/plugin-module.js';
 import { readNodeKeys } from '../../../platform/secrets/read-keys.js';
@@ -115,7 +115,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
   const signal = untilSignal(logger, environment[STOP_WITH_PARENT] !== undefined, endAtOnce);
   let isAuditLogRenamed = false;
   // A node has read all its input by now, so it also outlives a terminal that has piped keys to it.
-  if (config.auditLog !== '' || !usesTerminal()) {
+  if (config.auditLog !== '' || outlivesTerminal()) {
     process.on('SIGHUP', () => {
       isAuditLogRenamed = true;
       node?.reopenAuditLog();
