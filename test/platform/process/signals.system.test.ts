@@ -5,6 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { localPort } from '../../../bench/runner/loopback.js';
 import { obstacle, onTerminal } from '../../cli/on-terminal.js';
 import { runCli } from '../../cli/run-cli.js';
 import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.js';
@@ -193,4 +194,14 @@ test('as process 1, a command that does not handle SIGTERM exits with 143', asyn
   await once(silent, 'connection');
   child.kill('SIGTERM');
   assert.deepEqual(await exited, [143, null]);
+});
+
+test('as process 1, a node that is removed from its cluster exits with 0', async (t) => {
+  const port = await localPort(2);
+  const first = await startServer(temporaryDirectory(t), [...SMALL, '--peer-port', String(port)]);
+  afterwards(t, () => first.stop('SIGKILL'));
+  const flags = ['--node-id', 'n2', '--peer-port', String(port + 1), '--join', `127.0.0.1:${port}`];
+  const second = await startNode(t, [AS_PROCESS_1], flags);
+  await runCli(['node', 'remove', 'n2', '--yes', '--management', `127.0.0.1:${first.managementPort}`]);
+  assert.deepEqual(await second.exited, [0, null]);
 });

@@ -123,7 +123,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
   }
   const onRemoved = (): void => {
     logger.warn({ nodeId: config.nodeId }, 'this node was removed from its cluster and stops');
-    process.emit('SIGTERM');
+    process.emit('SIGTERM', 'SIGTERM');
   };
   const stop = new AbortController();
   void signal.then(() => stop.abort());
