@@ -44,7 +44,9 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
     const head = await headOf(text);
     const json = options.format === undefined && options.columns === undefined ? textBeforeJson(head) : null;
     if (json !== null && search.isByShape) source.warn('json', `this file may not be a table: ${json}`);
-    const layout = await findLayout(head, json === null ? search : { ...search, refusal: () => json });
+    const refusal: LayoutOptions['refusal'] = (...found) =>
+      `${json}. If the file is a table: ${search.refusal(...found)}`;
+    const layout = await findLayout(head, json === null ? search : { ...search, refusal });
     if (layout === null) return await refuseUnlessEmpty(text, options);
     if (search.isByShape && options.columns === undefined) warnOfDataInHeader(layout, source);
     const reader = await readerOf(text, layout, template, source, options);

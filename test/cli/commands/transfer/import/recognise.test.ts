@@ -18,7 +18,7 @@ test('JSON after a comment, a title or a Markdown fence is refused because of th
     for (const flags of [[], ['--key', '{id}']]) {
       const { code, out, err } = await dryRun(text, ...flags);
       assert.deepEqual([code, out], [2, '']);
-      assert.match(err, new RegExp(`error: the JSON in line ${line} follows other text, .*Markdown fences\n`));
+      assert.match(err, new RegExp(`error: the JSON in line ${line} follows other text, .*Markdown fences`));
     }
   }
 });
@@ -32,4 +32,9 @@ test('a table whose rows begin with a cell of JSON is still a table', async () =
   const table = 'doc\tid\n{"a":1}\t7\n';
   assert.equal((await dryRun(table, '--key', '{id}')).code, 0);
   assert.match((await dryRun(table, '--key', '{name}')).err, /expected the columns of --key/);
+});
+
+test('a table whose only cell in a row is JSON gets the error about its columns too', async () => {
+  const { err } = await dryRun('id\tdoc\n\t{"a":1}\n', '--key', '{name}');
+  assert.match(err, /If the file is a table: expected the columns of --key, "name"; found "id", "doc"/);
 });
