@@ -100,8 +100,6 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
     if (node?.isDiskHanging === true) {
       output.drain();
       process.kill(process.pid, 'SIGKILL');
-      // Linux ignores that signal if the node is PID 1 of a container.
-      process.abort();
     }
     process.exit(EXIT_CODES.error);
   };
