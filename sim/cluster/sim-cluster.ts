@@ -18,6 +18,7 @@ import type { Member } from '../../src/replication/cluster/members/members.js';
 import type { Membership } from '../../src/replication/cluster/members/membership.js';
 import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
 import type { NodeJobs } from '../../src/server/node/node-jobs.js';
+import type { Scan } from '../../src/database/reads/scan.js';
 import { CheckedBlockCache } from '../checkers/checked-block-cache.js';
 import { ClockSpread } from './clock-spread.js';
 import { ClockCeiling } from '../checkers/clock-ceiling.js';
@@ -173,6 +174,8 @@ export class SimCluster {
   readonly clocks: ClockCeiling;
   /** The times, in microseconds, at which a node has extended ttls because it did not know its peers' clocks yet. */
   readonly laggedAt: number[] = [];
+  /** The ranges whose readers never come back. A real port would close them after its timeout. */
+  readonly abandonedScans: { readonly running: Running; readonly scan: Scan }[] = [];
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
   readonly #swarm: Swarm;

@@ -96,6 +96,8 @@ export class FilledDisks {
    * window is longer than that, but the window of a simulated node is not.
    */
   async #awaitAbandonedReads(): Promise<void> {
+    for (const { running, scan } of this.#cluster.abandonedScans.splice(0))
+      if (this.#cluster.hosts.some((host) => host.running === running)) scan.close();
     const untilMs = this.#scheduler.nowMs + MAX_PAGE_PAUSE_MS;
     const isHeld = ({ running }: Host): boolean =>
       running !== null && running.node.host.now() - running.node.engine.history.attainable > FULL_MS * REVISIONS_PER_MS;

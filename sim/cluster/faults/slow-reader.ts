@@ -74,6 +74,8 @@ export const readSlowly: Inflict = (cluster, prng, history) => {
     if (scan !== null && prng.chance(0.5)) {
       while (!scan.done && (await readSome(cluster, running, scan, 3, items))) await cluster.sleep(prng.unit() * 100);
       scan.close();
+    } else if (scan !== null) {
+      cluster.abandonedScans.push({ running, scan });
     }
     const last = items.at(-1);
     if (scan === null || last === undefined) return;
