@@ -77,9 +77,13 @@ export class EndpointReturn {
   }
 }
 
-/** The map of a node that was removed, or is still joining, does not list that node. */
+/**
+ * The map of a node that was removed, or is still joining, does not list that node. A node names no voters for a
+ * partition while its replica catches up, and gets would wait for that replica.
+ */
 async function canServe(channel: Channel): Promise<boolean> {
   if (!channel.usable || !hasMap(channel)) return false;
   const map = await new Promise<MapAnswer | null>((resolve) => askForMap(channel, resolve));
-  return map?.nodes?.some(({ nodeId }) => nodeId === channel.server.nodeId) === true && knowsAllLeaders(map);
+  if (map?.nodes?.some(({ nodeId }) => nodeId === channel.server.nodeId) !== true) return false;
+  return knowsAllLeaders(map) && (map.voters ?? []).every(({ nodes }) => nodes?.length);
 }

@@ -80,6 +80,17 @@ test('a client does not return to a node that is no longer a member', async () =
   assert.equal(await nodeOfGet(cluster), 'n2');
 });
 
+test('a client does not return to a node until its replicas have caught up', async () => {
+  const cluster = await clientAtN1();
+  await leaveN1(cluster, 'a lost connection');
+  cluster.maps.set('n1', { voters: [{ nodes: [] }] });
+  await cluster.scheduler.runFor(60_000);
+  assert.equal(await nodeOfGet(cluster), 'n2');
+  cluster.maps.set('n1', { voters: [{ nodes: [1, 2, 3] }] });
+  await cluster.scheduler.runFor(31_000);
+  assert.equal(await nodeOfGet(cluster), 'n1');
+});
+
 test('a client returns ever more rarely to a node that knows all leaders, but refuses its calls', async () => {
   const cluster = await clientAtN1();
   let refusals = 0;
