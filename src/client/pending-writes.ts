@@ -4,11 +4,17 @@
 // later writes to its range have stored. No write waits for a deletion.
 //
 // A program may have thousands of deletions beside thousands of writes. So a write finds its deletions by the prefixes of
-// its keys, and the deletions that have begun together share one pass over the pending writes.
+// its keys, and the deletions that have begun together share one pass over the pending writes. A large batch has too many
+// keys for that, so each deletion searches its sorted keys.
 
+import { binarySearch } from '../base/binary-search.js';
+import { compareBytes } from '../base/bytes.js';
 import { xxHash32 } from '../base/hash.js';
 import { contains, enclosingPrefix, type KeyRange } from '../base/key-ranges.js';
 import { LinkedList, type ListEntry } from '../base/linked-list.js';
+
+/** A write with more keys counts as a large batch. */
+const MAX_LOOKED_UP_KEYS = 8;
 
 export interface KeyVersion {
   readonly key: Uint8Array;
@@ -21,6 +27,8 @@ export type VersionsOf<T> = (result?: T) => readonly KeyVersion[];
 export interface PendingWrite<T = unknown> {
   readonly promise: Promise<T>;
   versionsOf(result?: T): readonly KeyVersion[];
+  /** The keys that the write may store, in order. They are sorted when a deletion first needs them. */
+  sortedKeys: readonly Uint8Array[] | null;
   /** How many observations had begun before this write. */
   readonly observationCount: number;
 }
@@ -51,7 +59,7 @@ export class PendingWrites {
   #completeCount = 0;
 
   add<T>(promise: Promise<T>, versionsOf: VersionsOf<T>): ListEntry<PendingWrite> {
-    const write: PendingWrite<T> = { promise, versionsOf, observationCount: this.#observationCount };
+    const write: PendingWrite<T> = { promise, versionsOf, sortedKeys: null, observationCount: this.#observationCount };
     if (this.#observations.size > 0) for (const { later } of this.#observationsOf(write)) later.add(write);
     return this.#writes.push(write);
   }
@@ -93,8 +101,17 @@ export class PendingWrites {
 
   /** The observations in whose range the write may store a key. */
   #observationsOf(write: PendingWrite): Observation[] {
+    const keys = (write.sortedKeys ??= write
+      .versionsOf()
+      .map(({ key }) => key)
+      .sort(compareBytes));
     const found: Observation[] = [];
-    for (const { key } of write.versionsOf()) {
+    if (keys.length > MAX_LOOKED_UP_KEYS) {
+      for (const neighbours of this.#observations.values())
+        for (const each of neighbours) if (hasKeyIn(each.range, keys)) found.push(each);
+      return found;
+    }
+    for (const key of keys) {
       for (const length of this.#prefixLengths) {
         const candidates = length <= key.length ? this.#observations.get(xxHash32(key, 0, length)) : undefined;
         for (const each of candidates ?? []) if (contains(each.range, key)) found.push(each);
@@ -106,6 +123,11 @@ export class PendingWrites {
 
 export function versionOfKey(key: Uint8Array): VersionsOf<{ readonly revision: number }> {
   return (result) => [{ key, revision: result?.revision ?? 0 }];
+}
+
+function hasKeyIn(range: KeyRange, sortedKeys: readonly Uint8Array[]): boolean {
+  const first = sortedKeys[binarySearch(sortedKeys.length, (i) => compareBytes(sortedKeys[i]!, range.startKey) < 0)];
+  return first !== undefined && contains(range, first);
 }
 
 async function versionsIn(range: KeyRange, writes: readonly PendingWrite[]): Promise<KeyVersion[]> {

@@ -37,6 +37,24 @@ test('each of two overlapping deletions tells its earlier writes from its later 
   assert.deepEqual(keys, ['a1', 'a2,a3', 'a1,a2', 'a3,a4']);
 });
 
+test('deletions whose bounds share a prefix do not compare their ranges with each key of a large batch', async () => {
+  const writes = new PendingWrites();
+  let comparisons = 0;
+  const ends = Array.from({ length: 100 }, (_, i) =>
+    writes.observe({
+      endKey: Buffer.from(i === 0 ? 'cart:999:;' : 'cart:z'),
+      get startKey() {
+        comparisons++;
+        return Buffer.from(i === 0 ? 'cart:998:' : 'cart:a');
+      },
+    }),
+  );
+  addWrite(writes, ...prefixesOf(1000));
+  const counts = await Promise.all(ends.map(async (end) => (await end()).later.length));
+  assert.deepEqual(counts, [2, ...Array<number>(99).fill(0)]);
+  assert.ok(comparisons < 100 * 100, `${comparisons} comparisons`);
+});
+
 test('many deletions beside many writes do not compare each range with each key', async () => {
   const writes = new PendingWrites();
   let comparisons = 0;
