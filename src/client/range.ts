@@ -160,7 +160,7 @@ async function* requestPages(
 /**
  * Yields the pages of a range, all at the read timestamp of the first one. After a lost connection
  * it asks for the rest at that revision, from the last key on. If that revision has left the history
- * of the other nodes, the range waits for the silent node that it has left.
+ * of the other nodes, the range waits for the stalled node that it has left.
  */
 export async function* rangePages(
   request: RangeRequest,
@@ -174,7 +174,7 @@ export async function* rangePages(
   const limit = new PageLimit(limits, ports.clock);
   /** Aborts when the client leaves the cluster that the first page came from. */
   let left: AbortSignal | undefined;
-  /** The stream that the range has left open on a silent connection, until another stream has a page. */
+  /** The stream that the range has left open at a stalled node, until another stream has a page. */
   let silent: PageStream<Page> | null = null;
   let isOnlyAtSilentNode = false;
   try {
@@ -200,7 +200,6 @@ export async function* rangePages(
           calls.refreshMap();
           left = leftNow;
           failures = 0;
-          stream.isRepeatable = false;
           silent?.stop();
           silent = null;
           rest = remaining(rest, page);

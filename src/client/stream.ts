@@ -108,9 +108,9 @@ export class PageStream<Page> implements Call {
     return this.#wake === null;
   }
 
-  /** True while the node may send further pages. */
+  /** True while further pages are queued, or may arrive. */
   get isOpen(): boolean {
-    return this.#channel !== null;
+    return this.#channel !== null || this.#pages.length > 0;
   }
 
   start(channel: Channel): void {
@@ -143,9 +143,10 @@ export class PageStream<Page> implements Call {
     this.#wake?.();
   }
 
-  /** Takes back a `move` of an open stream. */
+  /** Takes back a `move` of an open stream, because no other node has its snapshot. */
   stay(): void {
-    this.#error = null;
+    this.isRepeatable = false;
+    if (!this.#ended) this.#error = null;
   }
 
   /** Waits for the next page within `limit`. Throws the error that ended the stream. */

@@ -177,11 +177,28 @@ async function rangeAtFrozenN1(elsewhere: ResponseFields) {
   return { cluster, second, recover };
 }
 
-test('a range stays at a stalled node after its first page', async () => {
+test('a range leaves a stalled node as soon as other calls do', async () => {
+  const { cluster, second } = await rangeAtFrozenN1({ rangePage: { revision: 1, items: [itemOf('c')] } });
+  await cluster.scheduler.runFor(1000);
+  assert.equal(cluster.lastNode, 'n2');
+  assert.equal(await cluster.scheduler.run(second), 'c');
+});
+
+test('a range returns to a stalled node that has sent its last page before another node reports history_gone', async () => {
+  const { cluster, second, recover } = await rangeAtFrozenN1(errorResponse('history_gone'));
+  cluster.holding.add('n2');
+  while (cluster.requests.length < 2) await cluster.scheduler.runFor(10);
+  recover();
+  await cluster.scheduler.runFor(10);
+  cluster.send('n2', { id: cluster.requests[1]!.id, ...errorResponse('history_gone') });
+  assert.equal(await cluster.scheduler.run(second), 'b');
+});
+
+test('a range asks only once for a snapshot that only its stalled node has', async () => {
   const { cluster, second, recover } = await rangeAtFrozenN1(errorResponse('history_gone'));
   await cluster.scheduler.runFor(2500);
   recover();
-  assert.deepEqual([await cluster.scheduler.run(second), cluster.requests.length], ['b', 1]);
+  assert.deepEqual([await cluster.scheduler.run(second), cluster.requests.length], ['b', 2]);
 });
 
 test('a range leaves a node that stays silent, and closes that connection', async () => {
