@@ -24,6 +24,8 @@ import { WriteWindow } from './write-window.js';
 export interface Receiver {
   /** The request is a write that may wait for the earlier writes (write-window.ts). */
   readonly isQueuedWrite?: boolean;
+  /** Tells a read that keeps its place among the writes from a write. */
+  readonly isRead?: boolean;
   /** A watch is pending for as long as it runs, so its age means nothing. */
   readonly isWatch?: boolean;
   /** True for a stream whose reader is not waiting for a page, so that its age means nothing either. */
@@ -170,8 +172,9 @@ export class Channel {
     return this.#calls.size;
   }
 
+  /** The writes that have not ended, sent or not. */
   get writeCount(): number {
-    return this.#writes.count;
+    return [...this.#calls.values()].filter(({ isQueuedWrite, isRead }) => isQueuedWrite && !isRead).length;
   }
 
   /** Whether a call other than a probe waits for a response. */

@@ -69,10 +69,11 @@ export class EndpointReturn {
   }
 
   async #untilWritesEnd(channel: Channel): Promise<void> {
-    for (let idleMs = 0; channel.writeCount > 0 && idleMs < HANDOVER.idleMs + channel.roundTripMs;) {
-      const { writeCount } = channel;
+    for (let idleMs = 0, count = channel.writeCount; count > 0 && idleMs < HANDOVER.idleMs + channel.roundTripMs;) {
       await this.#pool.sleep(HANDOVER.checkMs);
-      idleMs = channel.writeCount < writeCount ? 0 : idleMs + HANDOVER.checkMs;
+      const { writeCount } = channel;
+      idleMs = writeCount < count ? 0 : idleMs + HANDOVER.checkMs;
+      count = writeCount;
     }
   }
 }

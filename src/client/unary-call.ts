@@ -207,6 +207,10 @@ export class UnaryCall<T> implements Call, Expiring {
     else this.#fail(error);
   }
 
+  get isRead(): boolean {
+    return this.#request.isRead;
+  }
+
   get isRepeatable(): boolean {
     return (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
   }

@@ -36,11 +36,6 @@ export class WriteWindow {
     return [...this.#waitingFrames.keys()];
   }
 
-  /** The writes that have not ended, sent or not. */
-  get count(): number {
-    return this.#sentCount + this.#waitingFrames.size;
-  }
-
   /** Lets the writes of a new connection wait, until the returned function is called. */
   hold(): () => void {
     const maxWrites = this.#maxWrites;

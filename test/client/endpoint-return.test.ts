@@ -134,6 +134,18 @@ test('a write that is stuck on the old connection holds up new writes for a seco
   await cluster.scheduler.run(later);
 });
 
+test('a filter that is still selecting keys on the old connection holds up no new write', async () => {
+  const cluster = await clientAtN1();
+  await leaveN1(cluster);
+  recover(cluster);
+  cluster.holding.add('n2');
+  void cluster.client.deleteMany({ prefix: 'a', filter: { a: 1 } }).catch(() => undefined);
+  await cluster.scheduler.runFor(10);
+  cluster.holding.clear();
+  while ((await nodeOfGet(cluster)) !== 'n1') await cluster.scheduler.runFor(50);
+  await assert.doesNotReject(cluster.scheduler.run(cluster.client.put('b', 1, { deadlineMs: 100 })));
+});
+
 test('a client that is away and has lost its connection keeps no timer', async (t) => {
   const cluster = await clientAtN1();
   await leaveN1(cluster);
