@@ -7,6 +7,7 @@ import { createServer as createTcpServer, type AddressInfo, type Socket } from '
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import test, { type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
 import { CertificateFolder } from '../integration/certificate-folder.js';
 import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';
@@ -82,10 +83,11 @@ interface Balanced {
   readonly send: (method: string, path: string) => Promise<number>;
 }
 
-async function startBalanced(t: TestContext, certificates: CertificateFolder | null): Promise<Balanced> {
+async function startBalanced(t: TestContext, certificates: CertificateFolder | null, ports = {}): Promise<Balanced> {
   const nodes = NODES.map(() => new StandIn());
   const addresses = new Map<string, NodeAddress>();
-  for (const [i, name] of NODES.entries()) addresses.set(name, await nodes[i]!.listen(t, certificates));
+  for (const [i, name] of NODES.entries())
+    addresses.set(name, { ...(await nodes[i]!.listen(t, certificates)), ...ports });
   // The Compose files set this time, which must not shorten the checks.
   const edit = (config: string): string => config.replace('CONNECT_TIMEOUT 1s', 'CONNECT_TIMEOUT 200ms');
   const port = await startLoadBalancer(t, 'haproxy', addresses, temporaryDirectory(t), certificates, edit);
@@ -211,6 +213,26 @@ async function exportOutlastsStall(t: TestContext): Promise<void> {
   assert.deepEqual(await statuses, [200, 200]);
 }
 
+/** An HTTP server with a short accept queue. A message makes it stall for 1.5 s. */
+const CROWDED_SERVER = `
+  const { parentPort } = require('node:worker_threads');
+  const server = require('node:http').createServer(({ method }, response) => response.writeHead(method === 'PUT' ? 200 : 404).end());
+  server.listen({ host: '127.0.0.1', port: 0, backlog: 4 }, () => parentPort.postMessage(server.address().port));
+  parentPort.on('message', () => {
+    parentPort.postMessage('stalls');
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+  });`;
+
+async function crowdOutlastsStall(t: TestContext): Promise<void> {
+  const worker = new Worker(CROWDED_SERVER, { eval: true });
+  afterwards(t, () => worker.terminate());
+  const [http] = (await once(worker, 'message')) as [number];
+  const { send } = await startBalanced(t, null, { http });
+  worker.postMessage('stall');
+  await once(worker, 'message');
+  assert.deepEqual(new Set(await Promise.all(times(CALLERS, () => send('PUT', '/new')))), new Set([200]));
+}
+
 /** Two backends check `readyz`, so each gets about half of these checks. */
 function untilChecked(node: StandIn, count: number): Promise<void> {
   const wanted = node.checks + count;
@@ -256,4 +278,8 @@ test('deploy/: haproxy tells a frozen node from one that stalls or stops', { con
 
 test('deploy/: haproxy.cfg does not end an export when its node is down', { skip: missing('haproxy') }, (t) =>
   repeatAfterOwnStall(t, () => exportOutlastsStall(t)),
+);
+
+test('deploy/: a stall fails no write although it fills the accept queues', { skip: missing('haproxy') }, (t) =>
+  repeatAfterOwnStall(t, () => crowdOutlastsStall(t)),
 );
