@@ -37,6 +37,9 @@ test('a data directory of another user is refused with its owner and the user of
   for (const error of [serveError(directory), ...commands.map((words) => errorOf(...words, '--data-dir', directory))]) {
     assert.match(error, /data belongs to user 0 and has mode 700, and this process runs as user 65534\. .*chown -R/);
   }
+  const exitCodeOf = (...words: string[]): number | null =>
+    spawnSync(process.execPath, [CAIRN, ...words, '--data-dir', directory], { ...AS_NOBODY, env: {} }).status;
+  assert.deepEqual([exitCodeOf('auth', 'reset'), exitCodeOf('init')], [2, 3], 'as for a missing file');
 });
 
 test('a file of another user inside the data directory is named', async (t) => {

@@ -1,6 +1,5 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
 import { CairnError } from '../../../base/errors.js';
 import { AuthError } from '../../../client/errors.js';
 import * as calls from '../../../client/management/calls.js';
@@ -21,6 +20,7 @@ import {
   type OutputOptions,
 } from '../../connect/connection-options.js';
 import { CredentialsError, EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
+import { fileExists } from '../../input/file-exists.js';
 import { addTlsOption, tlsOptionsOf } from '../../connect/fetch-node.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
@@ -172,7 +172,7 @@ async function replaceKeys(terminal: Terminal, options: ManagementOptions & { re
 
 async function reset(terminal: Terminal, dataDir: string): Promise<void> {
   const { IDENTITY_FILE } = await import('../../../replication/cluster/members/node-identity.js');
-  if (!new NodeSyncDisk().exists(path.join(dataDir, IDENTITY_FILE))) {
+  if (!fileExists(path.join(dataDir, IDENTITY_FILE), UsageError)) {
     throw new UsageError(`--data-dir: ${dataDir} is not the data directory of a node`);
   }
   const { DataDirectoryLock: Lock } = await import('../../../platform/disk/data-directory-lock.js');

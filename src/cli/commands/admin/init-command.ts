@@ -1,12 +1,12 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
 import { AuthError } from '../../../client/errors.js';
 import * as calls from '../../../client/management/calls.js';
 import { dataDirOption } from '../../connect/connection-options.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
 import { CredentialsError, NotFoundError } from '../../exit-code.js';
+import { fileExists } from '../../input/file-exists.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { readNewPassword } from '../../terminal/questions.js';
 import { readToken } from '../../connect/token-option.js';
@@ -70,7 +70,7 @@ Next:
 
 function readSecret({ dataDir, adminTokenFile }: Options): string {
   const file = adminTokenFile ?? path.join(dataDir, 'admin-token');
-  if (new NodeSyncDisk().exists(file)) return readToken(file, '--admin-token-file');
+  if (fileExists(file, NotFoundError)) return readToken(file, '--admin-token-file');
   throw new NotFoundError(
     `there is no file ${file}. A node writes it at its first start, into its --data-dir, and removes it ` +
       'when the cluster has an administrator. `cairn auth reset` helps if the password is lost',
