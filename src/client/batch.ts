@@ -11,14 +11,14 @@ import { ClientError, asUncertain, clientError, invalid, withNameOf } from './er
 import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
 import type { VersionsOf } from './pending-writes.js';
-import type { Channels } from './pool.js';
+import type { Channels } from './connection/pool.js';
 import type { BatchResult } from './results.js';
 import { TOLERANCES } from './tolerated-options.js';
 import type { UnaryRequest } from './unary-call.js';
 import { warnOnce } from './warnings.js';
 import { NO_OPTIONS, type Calls } from './calls.js';
 import { mayHaveUser, readRights } from './rights.js';
-import { sendTxn } from './txn.js';
+import { sendTxn } from './transactions/txn.js';
 
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {

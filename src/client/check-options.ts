@@ -44,7 +44,7 @@ import type {
   TransactionPutOptions,
   TransactionPutRawOptions,
   TransactionRangeOptions,
-} from './transaction.js';
+} from './transactions/transaction.js';
 
 /**
  * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of

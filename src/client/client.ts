@@ -112,7 +112,7 @@ import type {
   WithValue,
 } from './results.js';
 import { readRights } from './rights.js';
-import { runTransaction } from './run-transaction.js';
+import { runTransaction } from './transactions/run-transaction.js';
 import { TOLERANCES } from './tolerated-options.js';
 import {
   conflictOf,
@@ -120,10 +120,10 @@ import {
   type TransactionCalls,
   type Conflict,
   type TransactionChanges,
-} from './transaction-attempt.js';
-import { TransactionQueues } from './transaction-turn.js';
-import type { Transaction } from './transaction.js';
-import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
+} from './transactions/transaction-attempt.js';
+import { TransactionQueues } from './transactions/transaction-turn.js';
+import type { Transaction } from './transactions/transaction.js';
+import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
 import { parsedEvent, watchOf } from './watch.js';
 
 /**

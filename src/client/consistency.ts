@@ -3,7 +3,7 @@
 // highest revision that its writes were answered with, and each stale read demands it.
 
 import { MINOR_WITH_MIRRORS, wire, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { Channel } from './channel.js';
+import type { Channel } from './connection/channel.js';
 import type { ConsistencyOptions } from './options.js';
 
 /** The fields of a read in proto/client.proto. */

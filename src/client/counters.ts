@@ -5,7 +5,7 @@ import { invalid, withNameOf } from './errors.js';
 import { bytesOf } from './fields.js';
 import { found } from './found.js';
 import type { IncrementOptions, Key, TxnRequest } from './options.js';
-import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
+import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
 
 /** Excludes `$.scores[0]` and `scores[0]`, which would silently become the names of new members. */
 const DOTTED_PATH = /^(?!\$\.)[^.[\]]+(?:\.[^.[\]]+)*$/;

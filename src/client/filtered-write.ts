@@ -12,7 +12,7 @@ import {
   type RequestFields,
 } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
-import type { Channel } from './channel.js';
+import type { Channel } from './connection/channel.js';
 import { CALL_OPTIONS, copyOptions } from './check-options.js';
 import { asPartial, ClientError, unavailable } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';

@@ -125,7 +125,7 @@ export type {
   TransactionPutOptions,
   TransactionPutRawOptions,
   TransactionRangeOptions,
-} from './transaction.js';
+} from './transactions/transaction.js';
 export type {
   BatchOperation,
   BatchOptions,

@@ -8,7 +8,7 @@ import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/
 import { JsonScanner } from '../encoding/codec/json-scan.js';
 import { timeWarningOfText } from '../encoding/json/filter/time-warnings.js';
 import type { Calls } from './calls.js';
-import type { Channel } from './channel.js';
+import type { Channel } from './connection/channel.js';
 import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
 import { ClientError } from './errors.js';
 import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';

@@ -2,7 +2,7 @@ import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
 import { immediateSuccessor, swappedBoundsHint, withinPrefix, type KeyRange } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
-import type { Channel } from './channel.js';
+import type { Channel } from './connection/channel.js';
 import type { ConsistencyFields, GivenConsistency } from './consistency.js';
 import {
   DeadlineError,

@@ -1,4 +1,4 @@
-import type { Channel } from './channel.js';
+import type { Channel } from './connection/channel.js';
 import { ClientError } from './errors.js';
 
 /** Throws `not_implemented` if the node speaks a protocol below `minor`. Such a node may ignore what it does not know. */

@@ -3,7 +3,7 @@ import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { ClientError } from './errors.js';
 import { NO_BYTES, wanted } from './fields.js';
 import type { CallOptions } from './options.js';
-import type { Channels } from './pool.js';
+import type { Channels } from './connection/pool.js';
 import type { Rights } from './results.js';
 import type { Calls } from './calls.js';
 

@@ -1,7 +1,7 @@
 import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { onAbort } from './abort-listeners.js';
-import type { Call, Channel } from './channel.js';
+import type { Call, Channel } from './connection/channel.js';
 import { type ClientError, DeadlineError, unavailable, clientError } from './errors.js';
 import type { CallLimits } from './unary-call.js';
 

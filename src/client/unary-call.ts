@@ -6,7 +6,7 @@ import {
   errorFromWire,
 } from '../encoding/codec/client-protocol.js';
 import type { Clock } from '../ports/clock.js';
-import type { Call, Channel } from './channel.js';
+import type { Call, Channel } from './connection/channel.js';
 import { DeadlineQueue, type Deadline, type Expiring } from './deadline-queue.js';
 import {
   ClientError,
@@ -21,7 +21,7 @@ import {
 } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
 import type { VersionsOf } from './pending-writes.js';
-import type { Channels } from './pool.js';
+import type { Channels } from './connection/pool.js';
 import type { NamedWrite, SessionSlots } from './session-slots.js';
 
 export interface CallLimits {

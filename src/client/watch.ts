@@ -4,7 +4,7 @@ import type { Semaphore } from '../base/semaphore.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { onAbort } from './abort-listeners.js';
 import { closedError, type Calls } from './calls.js';
-import type { Channel } from './channel.js';
+import type { Channel } from './connection/channel.js';
 import { CALL_OPTIONS, checkMembers } from './check-options.js';
 import type { ConsistencyFields } from './consistency.js';
 import { atCaller, DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';

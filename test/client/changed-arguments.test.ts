@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BinaryClient } from '../../src/client/client.js';
-import type { Transaction } from '../../src/client/transaction.js';
+import type { Transaction } from '../../src/client/transactions/transaction.js';
 import { begin, everyCall, METHODS, resultOf } from './every-call.js';
 import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import type { Channel } from '../../src/client/channel.js';
+import type { Channel } from '../../src/client/connection/channel.js';
 import { LINEARIZABLE_FIELDS, understoodBy } from '../../src/client/consistency.js';
 import { CairnClient, ConflictError, InvalidRequestError, MirrorError } from '../../src/client/index.js';
 import type { ClientOptions } from '../../src/client/options.js';

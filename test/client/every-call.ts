@@ -1,6 +1,6 @@
 import type { BinaryClient } from '../../src/client/client.js';
 import type { CallOptions } from '../../src/client/options.js';
-import type { Transaction } from '../../src/client/transaction.js';
+import type { Transaction } from '../../src/client/transactions/transaction.js';
 
 type Method = keyof BinaryClient;
 type Calls = { readonly [Name in Method]?: Parameters<BinaryClient[Name]> };

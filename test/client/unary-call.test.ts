@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Call, Channel } from '../../src/client/channel.js';
+import type { Call, Channel } from '../../src/client/connection/channel.js';
 import type { ClientPorts } from '../../src/client/client-ports.js';
-import type { Channels } from '../../src/client/pool.js';
+import type { Channels } from '../../src/client/connection/pool.js';
 import { SessionSlots } from '../../src/client/session-slots.js';
 import { UnaryCall } from '../../src/client/unary-call.js';
 import { answerNotKept } from '../../src/database/writes/idempotency/recorded-answer.js';

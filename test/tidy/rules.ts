@@ -41,7 +41,7 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
 /** The layers that may use the client. The layers of a node may not. */
 const CLIENT_USERS: ReadonlySet<string> = new Set(['cli', 'plugins/models', 'plugins/runtime']);
 /** A mirror connects to the client port of its source, so it shares the client's connection, and nothing else. */
-const CLIENT_CONNECTION = /^src\/client\/(?:channel|first-channel|learned-channel)\.ts$/;
+const CLIENT_CONNECTION = /^src\/client\/connection\/(?:channel|first-channel|learned-channel)\.ts$/;
 
 /** The console, and the folders that it shares with the command. scripts/prepare.mjs lists them too. */
 const BROWSER_CODE = /^src\/(?:console|client\/management|encoding\/(?:import|text))\//;

@@ -3,9 +3,9 @@
 // source.
 
 import { CairnError } from '../../base/errors.js';
-import type { Channel } from '../../client/channel.js';
-import type { Endpoint } from '../../client/first-channel.js';
-import { connectWithin } from '../../client/learned-channel.js';
+import type { Channel } from '../../client/connection/channel.js';
+import type { Endpoint } from '../../client/connection/first-channel.js';
+import { connectWithin } from '../../client/connection/learned-channel.js';
 import {
   encodeRequestFrame,
   errorFromWire,

@@ -3,7 +3,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import type { Channel } from '../../client/channel.js';
+import type { Channel } from '../../client/connection/channel.js';
 import {
   encodeRequestFrame,
   errorFromWire,

@@ -1,7 +1,7 @@
 // A mirror may outlive all nodes in its `--mirror-from`. So the source names its members in each heartbeat, and the
 // mirror stores their addresses, for all its nodes and across restarts.
 
-import type { Endpoint } from '../../client/first-channel.js';
+import type { Endpoint } from '../../client/connection/first-channel.js';
 import type { ResponseFields } from '../../encoding/codec/client-protocol.js';
 
 /** Each address that drops packets prolongs an attempt to connect. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Channel } from '../../../src/client/channel.js';
+import { Channel } from '../../../src/client/connection/channel.js';
 import { InvalidRequestError } from '../../../src/client/index.js';
 import { SMALL, temporaryDirectory } from '../../integration/data-directory.js';
 import { startInProcess } from '../../integration/node-in-process.js';

@@ -1,0 +1,38 @@
+import type { IncrementOptions, Key, PatchOptions, PutOptions, PutRawOptions, RangeOptions } from '../options.js';
+import type { Entry, RangeItem, RawEntry } from '../results.js';
+
+/**
+ * The argument of the function passed to `cairn.transaction`. All reads show one snapshot, together with the
+ * transaction's own writes. Writes are buffered, and commit when the function returns.
+ */
+export interface Transaction {
+  /** Works like `get` of the client. The revision of a value that this transaction has put is 0. */
+  get<T = unknown>(key: Key): Promise<Entry<T> | null>;
+  /** Works like `get`, but returns the stored bytes. */
+  getRaw(key: Key): Promise<RawEntry | null>;
+  /** Reads many keys with one request. */
+  getMany<T = unknown>(keys: readonly Key[]): Promise<(Entry<T> | null)[]>;
+  /**
+   * Works like `range` of the client, and includes the writes that were made before this call. The function runs again
+   * if a key is added, changed, deleted or expires in the part of the range that the function has seen.
+   */
+  range<T = unknown>(options?: TransactionRangeOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
+  /** Buffers a write. Throws a TypeError immediately if the value can't be stored. */
+  put(key: Key, value: unknown, options?: TransactionPutOptions): void;
+  /** Works like `put`, but stores bytes with a content type. */
+  putRaw(key: Key, bytes: Uint8Array, options?: TransactionPutRawOptions): void;
+  /** Buffers a patch, which the node applies at the commit. It causes no conflict unless the function reads the key. */
+  patch(key: Key, patch: object, options?: TransactionPatchOptions): void;
+  /** Buffers an increment, like `patch`. To learn the new number, `get` the key afterwards. */
+  increment(key: Key, options?: TransactionIncrementOptions): void;
+  delete(key: Key): void;
+}
+
+export type TransactionPutOptions = Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>;
+export type TransactionPutRawOptions = Pick<PutRawOptions, 'ttlSeconds' | 'expiresAt' | 'contentType'>;
+export type TransactionPatchOptions = Pick<PatchOptions, 'ttlSeconds'>;
+export type TransactionIncrementOptions = Pick<IncrementOptions, 'by' | 'path' | 'ttlSeconds'>;
+export type TransactionRangeOptions = Pick<
+  RangeOptions,
+  'prefix' | 'startKey' | 'endKey' | 'reverse' | 'limit' | 'pageItems'
+>;

@@ -1,0 +1,211 @@
+import {
+  encodeRequestFrame,
+  MINOR_WITH_EXPIRING_INCREMENTS,
+  MINOR_WITH_RANGE_COMPARES,
+  wire,
+  type RequestFields,
+  type ResponseFields,
+} from '../../encoding/codec/client-protocol.js';
+import { withinPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { longListProblem } from '../../base/txn-lengths.js';
+import { mergePatchHint } from '../../encoding/json/update-syntax.js';
+import type { Calls } from '../calls.js';
+import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.js';
+import { ClientError, clientError } from '../errors.js';
+import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from '../fields.js';
+import { found } from '../found.js';
+import { jsonBytes } from '../json-value.js';
+import {
+  type CallOptions,
+  type CompareOperator,
+  type TxnCompare,
+  type TxnOperation,
+  type TxnRangeCompare,
+  type TxnRequest,
+} from '../options.js';
+import { requireProtocol } from '../require-protocol.js';
+import type { RawTxnResult, TxnAnswer, TxnResult } from '../results.js';
+import type { UnaryRequest } from '../unary-call.js';
+
+export type TxnFields = NonNullable<RequestFields['txn']>;
+type CompareFields = NonNullable<TxnFields['compare']>[number];
+type OperationFields = NonNullable<TxnFields['success']>[number];
+type ResultFields = NonNullable<NonNullable<ResponseFields['txn']>['results']>[number];
+
+const { EQUAL, NOT_EQUAL, LESS, LESS_OR_EQUAL, GREATER, GREATER_OR_EQUAL } = wire.CompareOperator;
+const OPERATORS = {
+  '=': EQUAL,
+  '!=': NOT_EQUAL,
+  '<': LESS,
+  '<=': LESS_OR_EQUAL,
+  '>': GREATER,
+  '>=': GREATER_OR_EQUAL,
+} as const satisfies Readonly<Record<CompareOperator, number>>;
+
+const KINDS = ['put', 'delete', 'get', 'patch', 'touch', 'increment'] as const;
+
+/** The transactions of a lock run while the client closes. Only its release waits behind the client's other writes. */
+export function sendTxn(
+  calls: Calls,
+  txn: TxnFields,
+  options: CallOptions,
+  isOfLock = false,
+): Promise<TxnAnswer<RawTxnResult>> {
+  const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
+  for (const { patch } of operations) if (patch) calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(patch.patch!));
+  const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
+    isRead: operations.every(({ get }) => get),
+    ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
+    versionsOf: (answer) => {
+      const executed = answer === undefined ? operations : ((answer.succeeded ? txn.success : txn.failure) ?? []);
+      return executed.flatMap(storedKeyOf).map((key) => ({ key, revision: answer?.revision ?? 0 }));
+    },
+    check: (channel) => {
+      if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
+        requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');
+      }
+      if (txn.compare?.some(({ unchanged }) => unchanged)) {
+        requireProtocol(channel, MINOR_WITH_RANGE_COMPARES, 'a transaction that depends on a range');
+      }
+      const problem = longListProblem([txn.compare, txn.success, txn.failure].map((list) => list?.length ?? 0));
+      if (problem !== null) throw clientError(problem);
+    },
+    encode: (id, session) => encodeRequestFrame({ id, txn, session }),
+    decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
+  };
+  return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, isOfLock);
+}
+
+/** `ownsBytes`: as in `batchFields`, for the operations of `success`. */
+export function txnRequestFields(request: TxnRequest, ownsBytes = false): TxnFields {
+  checkMembers(request, CALL_OPTIONS.txnRequest, 'request');
+  const { compare = [], success = [], failure = [] } = request;
+  return {
+    compare: listOf(compare, 'compare').map((each, i) => compareFields(each, `compare[${i}]`)),
+    success: listOf(success, 'success').map((operation, i) => operationFields(operation, `success[${i}]`, ownsBytes)),
+    failure: listOf(failure, 'failure').map((operation, i) => operationFields(operation, `failure[${i}]`)),
+  };
+}
+
+function compareFields(compare: TxnCompare | TxnRangeCompare, where: string): CompareFields {
+  if (typeof compare !== 'object' || compare === null) {
+    throw new TypeError(
+      `${where}: expected { key, revision }, { key, exists }, { key, value } or { prefix, unchangedSince }, found ${found(compare)}`,
+    );
+  }
+  if ('unchangedSince' in compare) {
+    checkMembers(compare, COMPARES.range, where);
+    const { startKey, endKey } = selectedRange(compare, where);
+    return { key: startKey, unchanged: { endKey, since: compare.unchangedSince } };
+  }
+  const kind = 'revision' in compare ? 'revision' : 'exists' in compare ? 'exists' : 'value';
+  checkMembers(compare, COMPARES[kind], where);
+  const key = bytesOf(compare.key, `${where}.key`);
+  if ('exists' in compare) return { key, exists: compare.exists };
+  const operator = OPERATORS[compare.op ?? '='];
+  if ('revision' in compare) return { key, operator, revision: compare.revision };
+  const value = binaryOf(compare.value) ?? jsonBytes(compare.value, `${where}.value`);
+  return { key, operator, value, path: compare.path ?? '' };
+}
+
+/** Swapped bounds stay swapped, so that the node rejects them. */
+function selectedRange({ prefix, startKey, endKey }: TxnRangeCompare, where: string): KeyRange {
+  const start = startKey === undefined ? NO_BYTES : bytesOf(startKey, `${where}.startKey`);
+  const end = endKey === undefined ? null : bytesOf(endKey, `${where}.endKey`);
+  const bounds = withinPrefix(prefix === undefined ? NO_BYTES : bytesOf(prefix, `${where}.prefix`), start, end);
+  return { startKey: bounds[0], endKey: bounds[1] };
+}
+
+function operationFields(operation: TxnOperation, where: string, ownsBytes = false): OperationFields {
+  if (typeof operation === 'object' && operation !== null) {
+    if (!KINDS.some((kind) => kind in operation)) {
+      throw new TypeError(
+        `${where}: expected a member ${KINDS.join(', ')} with the key, found ${found(Object.keys(operation).join(', '))}`,
+      );
+    }
+    if ('get' in operation) {
+      checkMembers(operation, OPERATIONS.get, where);
+      return { get: { key: bytesOf(operation.get, `${where}.get`) } };
+    }
+    if ('patch' in operation) {
+      checkMembers(operation, OPERATIONS.patch, where);
+      const { patch, changes, ttlSeconds } = operation;
+      return {
+        patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, ttlSeconds, `${where}.changes`) },
+      };
+    }
+    if ('touch' in operation) {
+      // A missing ttl must be refused too, because the empty patch would change nothing.
+      const { touch, ttlSeconds } = operation;
+      checkMembers({ ...operation, ttlSeconds }, OPERATIONS.touch, where);
+      return { patch: { key: bytesOf(touch, `${where}.touch`), ...patchFields([], ttlSeconds, where) } };
+    }
+    if ('increment' in operation) {
+      checkMembers(operation, OPERATIONS.increment, where);
+      const { increment, path = '', by = 1, createParents, ttlSeconds } = operation;
+      const fields = {
+        key: bytesOf(increment, `${where}.increment`),
+        path,
+        by,
+        ...(createParents && { createParents }),
+      };
+      return ttlSeconds === undefined ? { increment: fields } : { expiringIncrement: { ...fields, ttlSeconds } };
+    }
+  }
+  return batchFields(operation, where, true, ownsBytes);
+}
+
+function storedKeyOf({ put, patch, increment, expiringIncrement }: OperationFields): Uint8Array | [] {
+  return (put ?? patch ?? increment ?? expiringIncrement)?.key ?? [];
+}
+
+/** The key whose leader takes the transaction. */
+function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
+  const operation = success?.[0] ?? failure?.[0] ?? {};
+  const body =
+    operation.put ??
+    operation.delete ??
+    operation.get ??
+    operation.patch ??
+    operation.increment ??
+    operation.expiringIncrement;
+  return compare?.find(({ unchanged }) => !unchanged)?.key ?? body?.key ?? compare?.[0]?.key ?? NO_BYTES;
+}
+
+/** Decodes the response to `request`. Throws a ClientError if the number of results does not match the request. */
+function txnAnswer(
+  request: TxnFields,
+  { succeeded, revision, results, failedCompare }: NonNullable<ResponseFields['txn']>,
+): TxnAnswer<RawTxnResult> {
+  const operations = (succeeded ? request.success : request.failure) ?? [];
+  const found = results ?? [];
+  if (found.length !== operations.length) {
+    const problem =
+      "the node's response is invalid: " +
+      `it has ${found.length} results for a transaction of ${operations.length} operations`;
+    throw new ClientError('protocol_error', problem, 'unknown');
+  }
+  return {
+    succeeded: succeeded ?? false,
+    revision: revision ?? 0,
+    results: operations.map((operation, i) => resultOf(operation, found[i]!)),
+    ...(typeof failedCompare === 'number' && { failedCompare }),
+  };
+}
+
+function resultOf(operation: OperationFields, { revision, deleted, found }: ResultFields): RawTxnResult | null {
+  if (operation.get || operation.increment || operation.expiringIncrement) return found ? rawEntry(found) : null;
+  return { revision: revision ?? 0, ...(operation.delete ? { deleted: deleted ?? false } : {}) };
+}
+
+/** Parses the values. */
+export function parsedAnswer({ results, ...answer }: TxnAnswer<RawTxnResult>): TxnAnswer<TxnResult> {
+  return {
+    ...answer,
+    results: results.map((result) => {
+      if (result?.bytes === undefined) return result;
+      const { bytes, contentType = '', ...rest } = result;
+      return parsed<unknown>({ bytes, contentType, ...rest });
+    }),
+  };
+}
