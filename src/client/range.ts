@@ -184,6 +184,8 @@ export async function* rangePages(
       try {
         if (isOnlyAtSilentNode) {
           stream.stay();
+          // The stream has not failed, so the search elsewhere uses up no attempt. The deadline limits the wait.
+          failures = 0;
           silent = null;
           isOnlyAtSilentNode = false;
         } else {

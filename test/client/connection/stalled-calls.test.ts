@@ -163,8 +163,8 @@ test('a connection may break with waiting writes at any moment before the client
 const itemOf = (key: string) => ({ key: Buffer.from(key), value: Buffer.from('1'), revision: 1 });
 
 /** n1 freezes after the first page of a range. The other nodes give `elsewhere` as their response. */
-async function rangeAtFrozenN1(elsewhere: ResponseFields) {
-  const cluster = await stalledAtN1();
+async function rangeAtFrozenN1(elsewhere: ResponseFields, options: Partial<ClientOptions> = {}) {
+  const cluster = await stalledAtN1(options);
   cluster.holding.clear();
   cluster.respond = (_, node) => (node === 'n1' ? { rangePage: { revision: 1, items: [itemOf('a')] } } : elsewhere);
   const range = cluster.client.range({ prefix: '' });
@@ -209,7 +209,8 @@ test('a range leaves a node that stays silent, and closes that connection', asyn
 });
 
 test('a range waits for a silent node if no other node has its snapshot, but only until its deadline', async () => {
-  const waiting = await rangeAtFrozenN1(errorResponse('history_gone'));
+  // The `cairn` command has so few attempts.
+  const waiting = await rangeAtFrozenN1(errorResponse('history_gone'), { maxAttempts: 3 });
   await waiting.cluster.scheduler.runFor(10_000);
   waiting.recover();
   assert.equal(await waiting.cluster.scheduler.run(waiting.second), 'b');
