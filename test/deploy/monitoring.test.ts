@@ -126,7 +126,7 @@ test('what a cluster under load tells Prometheus', async (t) => {
       'docs/operate/standby.md',
       'docs/guides/feeds.md',
     ]) {
-      for (const [name] of readFileSync(join(root, text), 'utf8').matchAll(/\b(?:cairn|process)_[a-z_]+/g)) {
+      for (const [name] of readFileSync(join(root, text), 'utf8').matchAll(/\b(?:cairn|process)_[a-z_]+\b/g)) {
         const family = name.replace(/_(?:bucket|count|sum)$/, '');
         assert.ok(metrics.includes(`# HELP ${family} `), `${text}: there is no metric ${name}`);
       }
