@@ -54,6 +54,7 @@ services:
     environment:
       # The address of a killed container refuses nothing, so a request waits this long before it goes elsewhere.
       CONNECT_TIMEOUT: 200ms
+      CONNECT_RETRIES: '20'
     # Other users may be unable to read the files of a clone. The process that serves is not root.
     user: root
     cap_drop: [ALL]

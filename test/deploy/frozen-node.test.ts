@@ -76,6 +76,11 @@ class StandIn {
   }
 }
 
+function composeValue(variable: string): string {
+  const compose = readFileSync(new URL('../../../compose.yaml', import.meta.url), 'utf8');
+  return new RegExp(`${variable}: '?(\\w+)`).exec(compose)![1]!;
+}
+
 interface Balanced {
   readonly nodes: readonly StandIn[];
   readonly port: number;
@@ -88,8 +93,9 @@ async function startBalanced(t: TestContext, certificates: CertificateFolder | n
   const addresses = new Map<string, NodeAddress>();
   for (const [i, name] of NODES.entries())
     addresses.set(name, { ...(await nodes[i]!.listen(t, certificates)), ...ports });
-  // The Compose files set this time, which must not shorten the checks.
-  const edit = (config: string): string => config.replace('CONNECT_TIMEOUT 1s', 'CONNECT_TIMEOUT 200ms');
+  // The Compose files set a short timeout, which must not shorten the checks.
+  const edit = (config: string): string =>
+    config.replace(/(?<=presetenv (CONNECT_\w+) ).*/g, (_, name: string) => composeValue(name));
   const port = await startLoadBalancer(t, 'haproxy', addresses, temporaryDirectory(t), certificates, edit);
   // Until its first check has passed, a single failure marks a node down.
   await until('all nodes have passed checks', () => nodes.every(({ checks }) => checks >= 4));
