@@ -7,11 +7,11 @@ import { NOT_MEASURED, type Find } from './markdown.js';
 export function comparisonLines(find: Find): string[] {
   const ratios = (table: string, peer: string): string => rangeText(find, table, peer);
   return [
-    `- [Cairn's own protocols](docs/benchmarks.md#a-small-store), on one and three nodes: ${ratios('etcd', 'etcd')}`,
+    `- [HTTP and binary calls](docs/benchmarks.md#a-small-store): ${ratios('etcd', 'etcd')}`,
     `- [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${ratios('etcd-api', 'etcd')}`,
     `- [YCSB on 3 million keys](docs/benchmarks.md#a-large-store): ${ratios('large', 'MongoDB')}`,
-    `- Pause of writes when the leader crashes: ${pauseText(find, 'failover-kill')}`,
-    `- Pause of writes when the leader freezes: ${pauseText(find, 'failover-freeze')}`,
+    `- Pause after the leader crashes: ${pauseText(find, 'failover-kill')}`,
+    `- Pause after the leader freezes: ${pauseText(find, 'failover-freeze')}`,
   ];
 }
 
