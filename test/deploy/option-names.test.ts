@@ -101,8 +101,8 @@ for (const [file, isInsecure] of [
   test(`the services of ${file} rotate their logs, and HAProxy reads files that only their owner may read`, () => {
     const { services } = parse(read(file), { merge: true }) as { services: Record<string, ComposeService> };
     for (const [name, { logging }] of Object.entries(services)) assert.ok(logging?.options['max-size'], name);
-    const { user, environment } = services['haproxy']!;
-    assert.deepEqual([user, environment['WORKER_ID']], ['root', '99']);
+    assert.equal(services['haproxy']!.user, 'root');
+    assert.match(read('deploy/haproxy-compose.cfg'), /^ +uid 99$/m);
   });
 }
 
