@@ -246,16 +246,16 @@ function untilChecked(node: StandIn, count: number): Promise<void> {
 }
 
 /** If this process stalls, all stand-ins are frozen, which is not the case under test. Only then is a failure repeated. */
-async function repeatAfterOwnStall(t: TestContext, check: () => Promise<void>): Promise<void> {
+async function repeatAfterOwnStall(t: TestContext, check: () => Promise<void>, repeats = 3): Promise<void> {
   const delays = monitorEventLoopDelay();
   delays.enable();
   try {
     await check();
   } catch (error) {
     const stallMs = Math.round(delays.max / 1e6);
-    if (stallMs < OWN_STALL_MS) throw error;
+    if (stallMs < OWN_STALL_MS || repeats === 0) throw error;
     t.diagnostic(`repeated, because the test has stalled for ${stallMs} ms`);
-    await check();
+    await repeatAfterOwnStall(t, check, repeats - 1);
   } finally {
     delays.disable();
   }

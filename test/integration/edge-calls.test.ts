@@ -389,6 +389,8 @@ test('writes through an edge of a source with users', async (t) => {
 
   await t.test("get 503 and not 401 when the source refuses the mirror's token", async () => {
     await manage('DELETE', '/users/edge');
+    // The source closes the mirror's connection, so a write that is already on its way has an unknown outcome.
+    await until('the mirror has lost its connection', async () => (await put('a/open/3', ann)).status !== 504);
     assert.deepEqual(problemOf(await put('a/open/3', ann)), [503, 'unavailable']);
   });
 });
