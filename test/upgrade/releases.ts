@@ -20,4 +20,5 @@ export const RELEASES: readonly Release[] = [
   { name: '0.8.0', commit: '9809f77606eefbb6e4b3ccad5aace4e3900aa79b', version: 19 },
   { name: '0.9.0', commit: '1a347a150ac5a100182b768ae389f5e6ca6557b7', version: 20 },
   { name: '0.10.0', commit: 'b18d6476d7e47a203582fef71208a9693c81356a', version: 20, fixture: 'release-0.10.0' },
+  { name: '0.11.0', commit: '133610909b302fcbd0a5de4d71dea41bd74335b1', version: 20, fixture: 'release-0.11.0' },
 ];
