@@ -6,16 +6,14 @@ import { nameKey } from '../base/chosen-names.js';
 import { xxHash32 } from '../base/hash.js';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
-import { CALL_OPTIONS, copyOptions } from './check-options.js';
-import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
+import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.js';
+import { BatchError, ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
 import type { VersionsOf } from './pending-writes.js';
 import type { Channels } from './connection/pool.js';
-import type { BatchResult } from './results.js';
-import { TOLERANCES } from './tolerated-options.js';
+import type { BatchResult, BatchSuccess } from './results.js';
 import type { UnaryRequest } from './unary-call.js';
-import { warnOnce } from './warnings.js';
 import { NO_OPTIONS, type Calls } from './calls.js';
 import { mayHaveUser, readRights } from './rights.js';
 import { sendTxn } from './transactions/txn.js';
@@ -39,24 +37,33 @@ const SPANS: Form<PutSpans> = {
   encode: encodeBatchFrame,
 };
 
+/** Resolves even if operations have failed, with their errors among the results. */
 export function sendBatch(
   calls: Calls,
   operations: readonly BatchOperation[],
   options: BatchOptions,
 ): Promise<BatchResult[]> {
-  options = calls.tolerated(options, TOLERANCES.batch);
-  // An atomic batch is a transaction.
-  const isStrict = calls.isStrict || options.atomic === true;
-  const fields = listOf(operations, 'operations').map((operation, i) =>
-    batchFields(operation, `operations[${i}]`, isStrict),
-  );
-  reportDuplicate(
-    fields.map((each) => FIELDS.keyOf(each)),
-    isStrict,
-  );
+  checkMembers(options, CALL_OPTIONS.batch, 'options');
+  const fields = listOf(operations, 'operations').map((operation, i) => batchFields(operation, `operations[${i}]`));
+  refuseDuplicate(fields.map((each) => FIELDS.keyOf(each)));
   if (options.atomic === true && fields.length > 0) return sendAtomic(calls, fields, options);
   const puts = plainPuts(fields);
   return puts === null ? send(calls, FIELDS, fields, options) : send(calls, SPANS, puts, options);
+}
+
+export function throwIfFailed(results: BatchResult[]): BatchSuccess[] {
+  if (results.every((result) => result.error === undefined)) return results;
+  const errors = results.flatMap(({ error }) => error ?? []);
+  const cause = errors[0]!;
+  const position = results.findIndex(({ error }) => error !== undefined);
+  const isPartial = errors.length < results.length;
+  const message =
+    `${errors.length} of ${results.length} operations failed${isPartial ? ', and the others were written' : ''}; ` +
+    `the error's \`results\` has the result of each. operations[${position}]: ${cause.message}`;
+  const outcomes = new Set(errors.map(({ outcome }) => outcome));
+  const outcome =
+    isPartial || outcomes.has('unknown') ? 'unknown' : outcomes.has('refused') ? 'refused' : 'not_executed';
+  throw new BatchError('batch_failed', message, outcome, { extra: { results }, cause });
 }
 
 export function sendPuts(calls: Calls, puts: readonly PutSpans[]): Promise<BatchResult[]> {
@@ -168,24 +175,24 @@ function plainPuts(operations: readonly BatchFields[]): PutSpans[] | null {
   const puts: PutSpans[] = [];
   for (const { put } of operations) {
     if (!put?.key?.length || !put.value?.length || put.contentType) return null;
-    if (put.ttlSeconds || put.fractionalTtlSeconds || put.expiresAtMs) return null;
+    if (put.fractionalTtlSeconds || put.expiresAtMs) return null;
     const { key, value } = put;
     puts.push({ key, keyStart: 0, keyLength: key.length, value, valueStart: 0, valueLength: value.length });
   }
   return puts;
 }
 
-/** A node carries out the first operation on a key, and answers the others with an error. */
-function reportDuplicate(keys: readonly Uint8Array[], isStrict: boolean): void {
+/** The parts of a batch go to different nodes, so only the client can refuse it before anything is written. */
+function refuseDuplicate(keys: readonly Uint8Array[]): void {
   // Keys with different hashes differ, which saves a string for each.
   if (new Set(keys.map((key) => xxHash32(key, 0, key.length) | 0)).size === keys.length) return;
   const seen = new Set<string>();
   for (const [i, key] of keys.entries()) {
     seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
     if (seen.size > i) continue;
-    const problem = `operations[${i}]: this key appears twice in the batch`;
-    if (isStrict) throw invalid('invalid_request', problem);
-    warnOnce('CAIRN_DUPLICATE_KEY', () => `${problem}; only its first operation is carried out`);
-    return;
+    throw invalid(
+      'invalid_request',
+      `operations[${i}]: this key appears twice in the batch; keep only its last operation`,
+    );
   }
 }

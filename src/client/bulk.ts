@@ -2,11 +2,11 @@
 // They are no part of the published client.
 
 import type { PutSpans } from '../encoding/codec/client-hot-codec.js';
-import { sendPuts } from './batch.js';
-import { CALLS_OF } from './calls.js';
+import { sendBatch, sendPuts } from './batch.js';
+import { CALLS_OF, NO_OPTIONS } from './calls.js';
 import type { BinaryClient } from './client.js';
 import { rangeItem } from './fields.js';
-import type { CountOptions, RangePageOptions } from './options.js';
+import type { BatchOperation, CountOptions, RangePageOptions } from './options.js';
 import { queryPage, rangePage } from './pages.js';
 import type { QueryPageOptions } from './query-types.js';
 import { pagesOf } from './range.js';
@@ -54,11 +54,12 @@ export function demandRevision(client: BinaryClient, revision: number): void {
   CALLS_OF.get(client)!.consistency.demand(revision);
 }
 
-export function turnHintsOff(client: BinaryClient): void {
-  CALLS_OF.get(client)!.givesHints = false;
+/** Works like `batch`, but resolves even if operations have failed, with their errors among the results. */
+export async function tryBatch(client: BinaryClient, operations: readonly BatchOperation[]): Promise<BatchResult[]> {
+  return sendBatch(CALLS_OF.get(client)!, operations, NO_OPTIONS);
 }
 
-/** Works like `batch`. The values must be JSON, and the keys must differ. */
+/** Works like `tryBatch`. The values must be JSON, and the keys must differ. */
 export async function putSpans(client: BinaryClient, puts: readonly PutSpans[]): Promise<BatchResult[]> {
   return sendPuts(CALLS_OF.get(client)!, puts);
 }

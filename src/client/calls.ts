@@ -15,10 +15,8 @@ import type { ClientPorts } from './client-ports.js';
 import { PendingWrites, type VersionsOf } from './pending-writes.js';
 import { type Channels, EndpointPool } from './connection/pool.js';
 import type { ScanRoute } from './connection/replica-set.js';
-import { tolerated, type Tolerance } from './tolerated-options.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { SessionSlots } from './session-slots.js';
-import { hintOnce, type HintCode } from './warnings.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
@@ -43,7 +41,6 @@ export class Calls {
   readonly #limits: CallLimits;
   /** The deadlines of the calls that have the client's `deadlineMs`. */
   readonly #deadlines: DeadlineQueue;
-  readonly isStrict: boolean;
   readonly consistency: ReadConsistency;
   /** A watch holds a permit from its attempt to resume after a revision until its first part. */
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
@@ -53,8 +50,6 @@ export class Calls {
   /** Set while `close` waits for the calls in flight. */
   #onIdle: (() => void) | null = null;
   isClosed = false;
-  /** The `cairn` command turns the hints off, because it prints its own warnings. */
-  givesHints = true;
 
   constructor(options: ClientOptions<Token>, ports: ClientPorts) {
     const {
@@ -64,7 +59,6 @@ export class Calls {
       backoffMs = 50,
       maxBackoffMs = 2000,
     } = options;
-    this.isStrict = options.strict === true;
     this.consistency = new ReadConsistency(options.consistency === 'stale');
     this.#limits = { deadlineMs, signal: undefined, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
     this.#deadlines = new DeadlineQueue(ports.clock);
@@ -127,15 +121,6 @@ export class Calls {
   routeOfScan(range: KeyRange, { consistency }: ConsistencyFields): ScanRoute {
     const isRouted = consistency === LINEARIZABLE_FIELDS.consistency && this.#limits.maxAttempts > 1;
     return (isRouted ? this.#leaders?.ofScan(range) : null) ?? { route: this.pool, waitFor: (page) => page };
-  }
-
-  /** Costs nothing for a call without options. */
-  tolerated<T extends object>(options: T, tolerance: Tolerance): T {
-    return options === NO_OPTIONS ? options : tolerated(options, tolerance, 'options', this.isStrict);
-  }
-
-  hint(code: HintCode, find: () => string | null): void {
-    if (this.givesHints) hintOnce(code, find);
   }
 
   limitsOf(options: CallOptions): CallLimits {

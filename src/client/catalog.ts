@@ -80,26 +80,25 @@ export function setSchema(
 ): Promise<SchemaChange> {
   checkMembers(options, CALL_OPTIONS.schema, 'options');
   const { mode = 'enforce', schemaVersion = null, ...call } = options;
-  calls.hint('CAIRN_NOT_JSON_SCHEMA', () => validatorHint(prefix, schema));
+  refuseValidator(prefix, schema);
   const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
   return set(calls, 'schemas', { prefix: checkedText(prefix, 'prefix'), json, mode, schemaVersion }, call);
 }
 
 /** The JSON of a validator is often a valid JSON Schema, but its rules are under keywords that nodes do not know. */
-function validatorHint(prefix: string, schema: unknown): string | null {
+function refuseValidator(prefix: string, schema: unknown): void {
   const parts = new Set([schema]);
   for (const part of parts) {
     if (Object(part) !== part || ArrayBuffer.isView(part)) continue;
     const members = part as Readonly<Record<string, unknown>>;
     if (VALIDATOR_METHODS.some((name) => typeof members[name] === 'function')) {
-      return (
+      throw new TypeError(
         `the schema for ${found(prefix)} has an object of a validation library, whose rules Cairn does not check; ` +
-        'convert it to JSON Schema, as with z.toJSONSchema(schema) in Zod 4 or zodToJsonSchema(schema) in Zod 3'
+          'convert it to JSON Schema, as with z.toJSONSchema(schema) in Zod 4 or zodToJsonSchema(schema) in Zod 3',
       );
     }
     for (const member of Object.values(members)) parts.add(member);
   }
-  return null;
 }
 
 export async function listSchemas(calls: Calls, options: CallOptions): Promise<SchemaEntry[]> {

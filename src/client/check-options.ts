@@ -1,4 +1,5 @@
 import { isDate, isUint8Array } from 'node:util/types';
+import { swappedBoundsHint } from '../base/key-ranges.js';
 import { MAX_PROGRESS_SECONDS, MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.js';
 import { invalid } from './errors.js';
 import { found, typeTagOf } from './found.js';
@@ -315,7 +316,11 @@ export const CALL_OPTIONS = {
     backoffMs: MILLISECONDS,
     maxBackoffMs: MILLISECONDS,
     routing: FLAG,
-    strict: FLAG,
+    strict: {
+      expected: 'true, or no such option, because every call checks its arguments',
+      isType: isFlag,
+      isUsable: (value: boolean) => value,
+    },
     sameCluster: FLAG,
     consistency: READ.consistency,
   } satisfies Rules<ClientOptions>,
@@ -361,7 +366,28 @@ export const COMPARES = {
  * except `ifRevision`.
  */
 export function checkMembers(given: object, rules: RuleSet, where: string): void {
-  isCorrect(given, rules, where, true);
+  if (typeof given !== 'object' || given === null || typeTagOf(given) !== 'Object') {
+    throw new TypeError(`${where}: expected an object, found ${found(given)}`);
+  }
+  for (const name in given) {
+    if (!Object.hasOwn(rules, name)) throw unknownMember(name, rules, where);
+    const value = (given as Readonly<Record<string, unknown>>)[name];
+    if (!fits(value, rules[name]!)) throw wrongMember(name, value, rules[name]!, where);
+  }
+  const { ttlSeconds, expiresAt, startKey = '', endKey } = given as PutOptions & CountOptions;
+  if (endKey !== undefined) checkBounds(startKey, endKey, where);
+  if (ttlSeconds !== undefined && expiresAt !== undefined) {
+    throw new TypeError(`${where}: ttlSeconds and expiresAt cannot be combined; pass only one of them`);
+  }
+}
+
+/** Such bounds select nothing, whatever is stored. Some other stores read an empty end key as "no upper bound". */
+function checkBounds(startKey: Key, endKey: Key, where: string): void {
+  const problem =
+    endKey.length === 0
+      ? 'the end key is empty, and no key is below it. For a range without an upper bound, leave the end key out'
+      : swappedBoundsHint(Buffer.from(startKey), Buffer.from(endKey));
+  if (problem !== null) throw invalid('invalid_request', `${where}: ${problem}`);
 }
 
 /** Works like `checkMembers`, and returns the result of `copyOptions`. */
@@ -385,38 +411,18 @@ export function copyOptions<T extends object>(given: T, rules: RuleSet): T {
   return copy as T;
 }
 
-/** With `throws`, invalid members cause the errors of `checkMembers` instead of the result false. */
-export function isCorrect(given: object, rules: RuleSet, where: string, throws: boolean): boolean {
-  if (typeof given !== 'object' || given === null || typeTagOf(given) !== 'Object') {
-    if (throws) throw notAnObject(given, where);
-    return false;
-  }
-  for (const name in given) {
-    const value = (given as Readonly<Record<string, unknown>>)[name];
-    const isKnown = Object.hasOwn(rules, name);
-    if (isKnown && fits(value, rules[name]!)) continue;
-    if (!throws) return false;
-    throw isKnown ? wrongMember(name, value, rules[name]!, where) : unknownMember(name, rules, where);
-  }
-  const { ttlSeconds, expiresAt } = given as PutOptions;
-  if (ttlSeconds === undefined || expiresAt === undefined) return true;
-  if (throws) throw new TypeError(`${where}: ttlSeconds and expiresAt cannot be combined`);
-  return false;
-}
-
-export function fits(value: unknown, rule: Rule): boolean {
+function fits(value: unknown, rule: Rule): boolean {
   return (value === undefined && !rule.isRefusedUndefined) || (rule.isType(value) && rule.isUsable(value as never));
 }
 
-export function notAnObject(given: unknown, where: string): TypeError {
-  return new TypeError(`${where}: expected an object, found ${found(given)}`);
+function unknownMember(name: string, rules: RuleSet, where: string): TypeError {
+  const problem = `${where}: expected one of ${Object.keys(rules).join(', ')}, found ${found(name)}`;
+  if (name === 'filter') return new TypeError(`${problem}; to select by a filter, call query or deleteMany`);
+  const needsTxn = /^if[A-Z]/.test(name) && ('put' in rules || 'delete' in rules);
+  return new TypeError(needsTxn ? `${problem}; for conditions on several keys, call txn with \`compare\`` : problem);
 }
 
-export function unknownMember(name: string, rules: RuleSet, where: string): TypeError {
-  return new TypeError(`${where}: expected one of ${Object.keys(rules).join(', ')}, found ${found(name)}`);
-}
-
-export function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {
+function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {
   const problem = `${where}.${name}: expected ${rule.expected}, found ${found(value)}`;
   return rule.isType(value) ? invalid('invalid_request', problem) : new TypeError(problem);
 }

@@ -6,8 +6,7 @@
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ExplanationJson, GroupsJson, IndexDefinitionJson, IndexJson } from '../base/query-json.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import { mergePatchHint } from '../encoding/json/update-syntax.js';
-import { sendBatch } from './batch.js';
+import { sendBatch, throwIfFailed } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import * as catalog from './catalog.js';
 import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.js';
@@ -86,9 +85,9 @@ import { queryPage, rangePage } from './pages.js';
 import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.js';
 import { versionOfKey } from './pending-writes.js';
 import { deleteRange } from './range-deletion.js';
-import { boundsOf, listEntries, pagesOf, rangeItems } from './range.js';
+import { boundsOf, listEntries, pagesOf, rangeItems, readRange } from './range.js';
 import type {
-  BatchResult,
+  BatchSuccess,
   Entry,
   HeldLock,
   KeyVersion,
@@ -113,7 +112,6 @@ import type {
 } from './results.js';
 import { readRights } from './rights.js';
 import { runTransaction } from './transactions/run-transaction.js';
-import { TOLERANCES } from './tolerated-options.js';
 import {
   conflictOf,
   type ReadEntries,
@@ -160,9 +158,9 @@ export class BinaryClient {
     return await this.#get(key, options, entryOf);
   }
 
-  #get<T>(key: Key, given: GetOptions, decode: (response: ResponseFields) => T): Promise<T> {
-    const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
-    const options = this.#calls.tolerated(given, TOLERANCES.read);
+  #get<T>(key: Key, options: GetOptions, decode: (response: ResponseFields) => T): Promise<T> {
+    const keyBytes = bytesOf(key, 'key');
+    checkOptions(options, CALL_OPTIONS.read);
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
     if (consistency !== LINEARIZABLE_FIELDS) {
@@ -210,9 +208,9 @@ export class BinaryClient {
     return [...(await this.#getMany(keys, options))];
   }
 
-  async #getMany(keys: readonly Key[], given: GetOptions): Promise<ReadEntries['entries']> {
-    const options = this.#calls.tolerated(given, TOLERANCES.read);
-    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
+  async #getMany(keys: readonly Key[], options: GetOptions): Promise<ReadEntries['entries']> {
+    checkOptions(options, CALL_OPTIONS.read);
+    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`));
     const onStaleness = this.#calls.consistency.fieldsOf(options) === LINEARIZABLE_FIELDS ? null : options.onStaleness;
     const { entries, stalenessMs } = await this.#readMany(keyBytes, options);
     onStaleness?.call(options, stalenessMs);
@@ -246,18 +244,18 @@ export class BinaryClient {
    * await cairn.put('session:1', { user: 'ada' }, { ttlSeconds: 3600, ifAbsent: true });
    */
   async put(key: Key, value: unknown, options: PutOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
-    options = this.#calls.tolerated(options, TOLERANCES.put);
+    const keyBytes = bytesOf(key, 'key');
+    checkOptions(options, CALL_OPTIONS.put);
     const bytes = binaryOf(value);
     return bytes === null
-      ? await this.#put(keyBytes, jsonBytes(value, 'value', this.#calls.isStrict), '', options)
+      ? await this.#put(keyBytes, jsonBytes(value, 'value'), '', options)
       : await this.#put(keyBytes, bytes, BYTES_TYPE, options);
   }
 
   /** Stores bytes with a content type. */
   async putRaw(key: Key, bytes: Uint8Array, options: PutRawOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
-    options = this.#calls.tolerated(options, TOLERANCES.putRaw);
+    const keyBytes = bytesOf(key, 'key');
+    checkOptions(options, CALL_OPTIONS.putRaw);
     return this.#put(keyBytes, givenBytes(bytes, 'bytes'), wireType(options.contentType ?? BYTES_TYPE), options);
   }
 
@@ -274,7 +272,6 @@ export class BinaryClient {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, CALL_OPTIONS.patch);
     const change = patchFields(patch, options.ttlSeconds, 'patch');
-    this.#calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(change.patch!));
     const fields = { key: keyBytes, ...change, ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
@@ -311,8 +308,8 @@ export class BinaryClient {
 
   /** Deletes a key. `deleted` is false if the key did not exist. */
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
-    options = this.#calls.tolerated(options, TOLERANCES.delete);
-    const fields = { key: bytesOf(key, 'key', this.#calls.isStrict), ...conditionMember(options) };
+    checkOptions(options, CALL_OPTIONS.write);
+    const fields = { key: bytesOf(key, 'key'), ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(fields.key), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, delete: fields, session }),
@@ -324,18 +321,17 @@ export class BinaryClient {
   }
 
   /**
-   * Puts and deletes many keys. A rejected operation does not stop the others, so check every result. The accepted
-   * operations on one partition become visible together, with one revision. If the user may not write one of the keys,
-   * the whole call rejects.
+   * Puts and deletes many keys, each at most once. The operations on one partition become visible together, with one
+   * revision. If the user may not write one of the keys, nothing is written.
    *
    * With `atomic`, either all operations take effect together, or none takes effect and the call rejects.
    *
+   * @throws BatchError if an operation has failed. That does not stop the others, and `results` has the result of each.
    * @example
-   * const results = await cairn.batch([{ put: 'a', value: 1 }, { delete: 'b' }]);
-   * for (const { error } of results) if (error) throw error;
+   * await cairn.batch([{ put: 'a', value: 1 }, { delete: 'b' }]);
    */
-  async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchResult[]> {
-    return sendBatch(this.#calls, operations, options);
+  async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchSuccess[]> {
+    return throwIfFailed(await sendBatch(this.#calls, operations, options));
   }
 
   /**
@@ -359,9 +355,9 @@ export class BinaryClient {
     const limits = { ...this.#calls.limitsOf(options), maxAttempts: options.maxAttempts };
     const calls: TransactionCalls = {
       read: (keys, read) => this.#readMany(keys, { ...read, consistency: 'linearizable' }),
-      range: (range, { keysOnly, everywhere }, onTimestamp) =>
-        rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, keysOnly, onTimestamp, everywhere),
-      boundsOf: (range) => boundsOf(this.#calls, range),
+      range: (range, fields, onTimestamp) =>
+        readRange(this.#calls, { ...range, consistency: 'linearizable' }, fields, onTimestamp),
+      boundsOf,
       commit: this.#commit.bind(this),
     };
     return runTransaction(work, limits, calls, this.#transactionQueues, this.#calls.ports);
@@ -746,7 +742,7 @@ export class BinaryClient {
         let revision = 0;
         let key: string | null = null;
         const options = { startKey, endKey, reverse: true, limit: 1, consistency: 'linearizable' } as const;
-        const items = rangeItems(this.#calls, options, true, (at) => (revision = at));
+        const items = readRange(this.#calls, options, { keysOnly: true }, (at) => (revision = at));
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
       },
@@ -785,7 +781,7 @@ export class BinaryClient {
 
   /** Resolves with the milliseconds that a node took to answer. */
   async ping(options: CallOptions = NO_OPTIONS): Promise<number> {
-    options = this.#calls.tolerated(options, TOLERANCES.ping);
+    checkOptions(options, CALL_OPTIONS.call);
     const startMs = this.#calls.ports.clock.monotonicMs();
     await this.#calls.unary(options, this.#calls.pool, {
       isRead: true,

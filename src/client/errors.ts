@@ -2,6 +2,7 @@ import { inspect, type InspectOptions } from 'node:util';
 import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../base/errors.js';
 import type { IndexDefinitionJson } from '../base/query-json.js';
 import { shareAcrossCopies } from './class-identity.js';
+import type { BatchResult } from './results.js';
 
 /**
  * What became of a write whose call failed.
@@ -26,7 +27,7 @@ export class ClientError extends Error {
   readonly outcome: Outcome;
   readonly extra: Extra;
 
-  constructor(code: string, message: string, outcome: Outcome, details: { extra?: ErrorExtra; cause?: unknown } = {}) {
+  constructor(code: string, message: string, outcome: Outcome, details: { extra?: object; cause?: unknown } = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
     this.outcome = outcome;
@@ -77,6 +78,17 @@ export class InvalidRequestError extends ClientError {
 /** An error that the client finds before it sends anything. */
 export function invalid(code: 'invalid_request' | 'invalid_key' | 'too_large', message: string): InvalidRequestError {
   return new InvalidRequestError(code, message, 'not_executed');
+}
+
+/** Operations of a batch have failed, and the others were written. `cause` is the error of the first that failed. */
+export class BatchError extends ClientError {
+  override readonly name = 'BatchError';
+
+  /** One result for each operation, in order. */
+  get results(): readonly BatchResult[] {
+    const results: unknown = this.extra['results'];
+    return Array.isArray(results) ? (results as readonly BatchResult[]) : [];
+  }
 }
 
 /** The patch can't be applied to the value. `extra.path` is the path at which it failed. */
@@ -160,6 +172,7 @@ shareAcrossCopies({
   UnavailableError,
   DeadlineError,
   InvalidRequestError,
+  BatchError,
   PatchError,
   SchemaError,
   QueryError,

@@ -1,16 +1,14 @@
 import { decodeText } from '../base/decode-text.js';
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types';
 import { CairnError } from '../base/errors.js';
-import { MAX_TTL_SECONDS } from '../base/times.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
+import { OPERATIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import { keyedResult } from './keyed-result.js';
 import type { BatchOperation, Key, PutOptions, WriteOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import { TOLERANCES, tolerated } from './tolerated-options.js';
-import { warnOnce } from './warnings.js';
 
 // Converts the arguments of calls to fields of protocol messages, and the fields of responses to results. A request is
 // encoded when a connection is ready, and again for each retry. Its fields therefore share no memory with the caller.
@@ -40,24 +38,16 @@ export function listOf<T>(list: readonly T[], where: string): T[] {
   return Array.from(list);
 }
 
-/**
- * A copy of the key, in UTF-8 if it is text. Throws for text with half of a surrogate pair, which UTF-8 can't hold.
- * Without `isStrict` such a half becomes U+FFFD.
- */
-export function bytesOf(key: Key, where: string, isStrict = true): Uint8Array {
+/** A copy of the key, in UTF-8 if it is text. Throws for text with half of a surrogate pair, which UTF-8 can't hold. */
+export function bytesOf(key: Key, where: string): Uint8Array {
   if (typeof key !== 'string') {
     // A Uint8Array from another realm, as in Jest, fails `instanceof`.
     if (key instanceof Uint8Array || isUint8Array(key)) return Buffer.from(key);
     throw new TypeError(`${where}: expected a string or a Uint8Array, found ${found(key)}`);
   }
-  if (!key.isWellFormed()) reportIllFormed(key, where, isStrict);
-  return Buffer.from(key, 'utf8');
-}
-
-function reportIllFormed(key: string, where: string, isStrict: boolean): void {
-  const problem = `${where}: expected well-formed Unicode text, found ${found(key)}`;
-  if (isStrict) throw invalid('invalid_key', problem);
-  warnOnce('CAIRN_ILL_FORMED_KEY', () => `${problem}; half of a surrogate pair is replaced by U+FFFD`);
+  if (key.isWellFormed()) return Buffer.from(key, 'utf8');
+  const remedy = 'replace the half of a surrogate pair with toWellFormed(), or pass bytes';
+  throw invalid('invalid_key', `${where}: expected well-formed Unicode text, found ${found(key)}; ${remedy}`);
 }
 
 /** A copy of the bytes of a value that is binary, else null. */
@@ -122,10 +112,9 @@ export function expiryFields({
   expiresAt,
 }: Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>): Pick<
   NonNullable<RequestFields['put']>,
-  'ttlSeconds' | 'fractionalTtlSeconds' | 'expiresAtMs'
+  'fractionalTtlSeconds' | 'expiresAtMs'
 > {
-  if (ttlSeconds !== undefined)
-    return ttlSeconds > MAX_TTL_SECONDS ? { ttlSeconds } : { fractionalTtlSeconds: ttlSeconds };
+  if (ttlSeconds !== undefined) return { fractionalTtlSeconds: ttlSeconds };
   // On the wire 0 means "never", so a time in 1970 or earlier is sent as 1.
   return expiresAt === undefined ? {} : { expiresAtMs: Math.max(expiresAt.getTime(), 1) };
 }
@@ -133,17 +122,16 @@ export function expiryFields({
 export type BatchFields = NonNullable<NonNullable<RequestFields['batch']>['operations']>[number];
 
 /** `where` names the operation in errors. `ownsBytes`: the member `bytes` is already a copy that nobody changes. */
-export function batchFields(given: BatchOperation, where: string, isStrict = true, ownsBytes = false): BatchFields {
-  if (typeof given !== 'object' || given === null) {
-    throw new TypeError(`${where}: expected { put, value } or { delete }, found ${found(given)}`);
+export function batchFields(operation: BatchOperation, where: string, ownsBytes = false): BatchFields {
+  if (typeof operation !== 'object' || operation === null) {
+    throw new TypeError(`${where}: expected { put, value } or { delete }, found ${found(operation)}`);
   }
-  if ('delete' in given) {
-    const deletion = tolerated(given, TOLERANCES.batchDelete, where, isStrict);
-    return { delete: { key: bytesOf(deletion.delete, `${where}.delete`, isStrict) } };
+  if ('delete' in operation) {
+    checkMembers(operation, OPERATIONS.delete, where);
+    return { delete: { key: bytesOf(operation.delete, `${where}.delete`) } };
   }
-  const tolerance = 'bytes' in given ? TOLERANCES.batchPutBytes : TOLERANCES.batchPut;
-  const operation = tolerated(given, tolerance, where, isStrict);
-  const key = bytesOf(operation.put, `${where}.put`, isStrict);
+  checkMembers(operation, 'bytes' in operation ? OPERATIONS.putBytes : OPERATIONS.put, where);
+  const key = bytesOf(operation.put, `${where}.put`);
   const expiry = expiryFields(operation);
   // The spread comes last, because V8 takes 1 us for each property after a spread.
   if ('bytes' in operation) {
@@ -154,7 +142,7 @@ export function batchFields(given: BatchOperation, where: string, isStrict = tru
   return {
     put:
       bytes === null
-        ? { key, value: jsonBytes(operation.value, `${where}.value`, isStrict), ...expiry }
+        ? { key, value: jsonBytes(operation.value, `${where}.value`), ...expiry }
         : { key, value: bytes, contentType: BYTES_TYPE, ...expiry },
   };
 }

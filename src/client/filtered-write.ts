@@ -20,7 +20,7 @@ import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
-import { callOptionsOf, givenMembers, hintOfTimes, selectionMembers } from './query.js';
+import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
 import { isTooOld, requireProtocol } from './require-protocol.js';
 import { SessionSlots } from './session-slots.js';
 import type { UnaryRequest } from './unary-call.js';
@@ -66,7 +66,6 @@ class FilteredWriteRun {
     const { filter, dryRun, onProgress } = this.#options;
     if (filter === undefined)
       throw new TypeError('options.filter is required: pass a filter such as { status: "open" }');
-    hintOfTimes(this.#calls, this.#members.join());
     try {
       let cursor: string | undefined;
       do {

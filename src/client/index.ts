@@ -10,17 +10,17 @@ import { NodeClock } from '../platform/node-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';
 import { problemOfCredentials } from '../platform/network/secure-sockets.js';
+import { CALL_OPTIONS, checkMembers } from './check-options.js';
 import { shareAcrossCopies } from './class-identity.js';
 import { BinaryClient } from './client.js';
 import { cloneSafeRandom } from './clone-safe-random.js';
 import { invalid } from './errors.js';
 import type { ClientOptions, TlsFiles, Token } from './options.js';
-import { TOLERANCES, tolerated } from './tolerated-options.js';
 
 export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError if the options are invalid. */
-  constructor(given: ClientOptions<Token>) {
-    const options = tolerated(given, TOLERANCES.client, 'options', given?.strict === true);
+  constructor(options: ClientOptions<Token>) {
+    checkMembers(options, CALL_OPTIONS.client, 'options');
     // A client that waits before it connects again must keep the process alive.
     const clock = new NodeClock({ keepsAlive: true });
     super(options, {
@@ -73,6 +73,7 @@ function reloaded(last: PemTexts, reload: () => TlsFiles): PemTexts {
 
 export type {
   BatchResult,
+  BatchSuccess,
   Entry,
   HeldLock,
   KeyVersion,
@@ -161,6 +162,7 @@ export type {
 } from './options.js';
 export {
   AuthError,
+  BatchError,
   ClientError,
   ConflictError,
   DeadlineError,

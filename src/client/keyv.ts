@@ -81,9 +81,7 @@ export class KeyvCairn {
   constructor(connection: CairnClient | ClientOptions<Token>, { legacyKeys = true }: KeyvCairnOptions = {}) {
     const isClient = connection instanceof CairnClient;
     this.#isOwnClient = !isClient;
-    this.#client = isClient
-      ? connection
-      : new CairnClient({ strict: true, maxBackoffMs: MAX_BACKOFF_MS, ...connection });
+    this.#client = isClient ? connection : new CairnClient({ maxBackoffMs: MAX_BACKOFF_MS, ...connection });
     this.#hasLegacyKeys = legacyKeys;
     const hasOwnLimit = !isClient && (connection.deadlineMs ?? connection.maxAttempts) !== undefined;
     this.#guard = hasOwnLimit ? null : new OutageGuard(this.#client, new NodeClock());

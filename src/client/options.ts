@@ -47,11 +47,8 @@ export interface ClientOptions<GivenToken extends Token = any> {
    * False: calls go to `endpoints` only.
    */
   readonly routing?: boolean;
-  /**
-   * If true, a call rejects when an argument is probably a mistake, for example an unknown option, `ttlSeconds: 0` or
-   * `ifRevision: undefined`. By default the client emits one warning for each kind of mistake.
-   */
-  readonly strict?: boolean;
+  /** Every call checks its arguments, so this option is not needed. `false` is refused. */
+  readonly strict?: true;
   /**
    * The client prefers the cluster that it connected to first. If only another cluster responds, the client warns and
    * switches to that cluster, and its watches and locks end. With `sameCluster: true`, calls fail with `unavailable`

@@ -28,7 +28,7 @@ export async function rangePage<Item extends { readonly keyBytes: Uint8Array }>(
   checkMembers(options, CALL_OPTIONS.rangePage, 'options');
   const { limit = DEFAULT_PAGE_ITEMS } = options;
   // The further item tells whether another page follows.
-  const range = { ...options, ...remainingKeys(calls, options), limit: limit + 1 };
+  const range = { ...options, ...remainingKeys(options), limit: limit + 1 };
   const found: WireItem[] = [];
   let [revision, stalenessMs] = [0, 0];
   for await (const part of pagesOf(calls, range, { keysOnly })) {
@@ -41,11 +41,11 @@ export async function rangePage<Item extends { readonly keyBytes: Uint8Array }>(
 }
 
 /** The bound that leaves out the earlier pages. Throws `invalid_cursor`. */
-function remainingKeys(calls: Calls, options: RangePageOptions): CountOptions {
+function remainingKeys(options: RangePageOptions): CountOptions {
   if (!options.after) return {};
   try {
     const lastKey = decodeAfter(options.after);
-    const bounds = boundsOf(calls, options);
+    const bounds = boundsOf(options);
     return options.reverse === true
       ? { endKey: clampBound(lastKey, bounds) }
       : { startKey: clampBound(immediateSuccessor(lastKey), bounds) };

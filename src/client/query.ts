@@ -6,7 +6,6 @@ import { prefixRange } from '../base/key-ranges.js';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/client-protocol.js';
 import { JsonScanner } from '../encoding/codec/json-scan.js';
-import { timeWarningOfText } from '../encoding/json/filter/time-warnings.js';
 import type { Calls } from './calls.js';
 import type { Channel } from './connection/channel.js';
 import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
@@ -139,7 +138,6 @@ export async function ask(
 ): Promise<QueryAnswer> {
   const text = `{${members.join()}}`;
   const { onWarning } = options;
-  if (onWarning === undefined) hintOfTimes(calls, text);
   const json = Buffer.from(text, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
   const scan = calls.routeOfScan(prefixRange(options.prefix), query);
@@ -157,11 +155,6 @@ export async function ask(
   calls.refreshMap();
   if (onWarning !== undefined) for (const warning of warningsOf(result.json)) onWarning(warning);
   return result;
-}
-
-/** `json` is a filter, or a request that has a filter. */
-export function hintOfTimes(calls: Calls, json: string): void {
-  calls.hint('CAIRN_TIME_OFFSET', () => timeWarningOfText(json));
 }
 
 function warningsOf(json: Uint8Array): readonly string[] {

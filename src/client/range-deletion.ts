@@ -89,7 +89,7 @@ class RangeDeletion {
   /** The keys of a batch share a revision in each partition, so they need only one request. */
   async deleteMissedWrites(): Promise<void> {
     const pages: KeyVersion[][] = [];
-    // A request needs its keys in ascending order, and a batch may name a key twice.
+    // A request needs its keys in ascending order, and a transaction may write a key twice.
     for (const version of this.#missed.sort((a, b) => a.revision - b.revision || compareBytes(a.key, b.key))) {
       const page = pages.at(-1);
       if (page?.[0]!.revision !== version.revision || page.length === PAGE_KEYS) pages.push([version]);

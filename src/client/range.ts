@@ -1,7 +1,8 @@
 import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
-import { immediateSuccessor, swappedBoundsHint, withinPrefix, type KeyRange } from '../base/key-ranges.js';
+import { immediateSuccessor, withinPrefix, type KeyRange } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
+import { CALL_OPTIONS, checkMembers } from './check-options.js';
 import type { Channel } from './connection/channel.js';
 import type { ConsistencyFields, GivenConsistency } from './consistency.js';
 import {
@@ -18,7 +19,6 @@ import { keyedResult } from './keyed-result.js';
 import type { CountOptions, ListOptions, RangeOptions } from './options.js';
 import type { ListEntry, RawRangeItem } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
-import { TOLERANCES } from './tolerated-options.js';
 import type { CallLimits } from './unary-call.js';
 
 export interface RangeRequest extends ConsistencyFields {
@@ -55,18 +55,26 @@ export interface RangePart {
   readonly stalenessMs: number;
 }
 
-/** Turns the options of a range into its request, and yields the items of its pages. */
+/** Checks the options that a program has given, and yields the items of their range. */
 export function rangeItems(
   calls: Calls,
   options: RangeOptions,
   keysOnly: boolean,
-  onTimestamp: ((revision: number) => void) | null = null,
-  everywhere = false,
 ): AsyncGenerator<RawRangeItem, void, undefined> {
   return iterate(() => {
-    const range = calls.tolerated(options, TOLERANCES.range);
-    return itemsOf(range.limit === 0 ? [] : pagesOf(calls, range, { keysOnly, everywhere }), onTimestamp);
+    checkMembers(options, CALL_OPTIONS.range, 'options');
+    return readRange(calls, options, { keysOnly }, null);
   });
+}
+
+/** Reads a range whose bounds the client has computed. Such bounds may cross, and then select nothing. */
+export function readRange(
+  calls: Calls,
+  options: RangeOptions,
+  fields: Partial<Pick<RangeRequest, 'keysOnly' | 'everywhere'>>,
+  onTimestamp: ((revision: number) => void) | null,
+): AsyncGenerator<RawRangeItem, void, undefined> {
+  return itemsOf(options.limit === 0 ? [] : pagesOf(calls, options, fields), onTimestamp);
 }
 
 async function* itemsOf(
@@ -107,16 +115,13 @@ async function* entriesOf(
 }
 
 /** The keys that the options select. */
-export function boundsOf(calls: Calls, options: CountOptions): KeyRange {
+export function boundsOf(options: CountOptions): KeyRange {
   const given: [Uint8Array, Uint8Array | null] = [
-    options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey', calls.isStrict),
-    options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey', calls.isStrict),
+    options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey'),
+    options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey'),
   ];
-  calls.hint('CAIRN_SWAPPED_BOUNDS', () => swappedBoundsHint(...given));
   const [startKey, endKey] =
-    options.prefix === undefined
-      ? given
-      : withinPrefix(bytesOf(options.prefix, 'options.prefix', calls.isStrict), ...given);
+    options.prefix === undefined ? given : withinPrefix(bytesOf(options.prefix, 'options.prefix'), ...given);
   return { startKey, endKey };
 }
 
@@ -126,7 +131,7 @@ export function pagesOf(
   options: RangeOptions,
   fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'lines' | 'groups' | 'everywhere'>>,
 ): AsyncGenerator<RangePart, void, undefined> {
-  const { startKey, endKey } = boundsOf(calls, options);
+  const { startKey, endKey } = boundsOf(options);
   const request = {
     startKey,
     endKey,

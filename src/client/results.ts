@@ -67,10 +67,15 @@ export interface ListEntry {
   readonly stalenessMs?: number;
 }
 
-/** The result of one operation: its revision, or its error. */
-export type BatchResult =
-  | { readonly revision: number; readonly deleted: boolean; readonly error?: undefined }
-  | { readonly error: ClientError };
+/** The result of an operation that was written. */
+export interface BatchSuccess {
+  readonly revision: number;
+  readonly deleted: boolean;
+  readonly error?: undefined;
+}
+
+/** The result of one operation in a `BatchError`: its revision, or its error. */
+export type BatchResult = BatchSuccess | { readonly error: ClientError };
 
 /** `Result` is a TxnResult or a RawTxnResult. */
 export interface TxnAnswer<Result> {

@@ -50,7 +50,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
   const { base, ttl: usualTtl, driver: _name, ...connection } = options;
   const prefix = `${String(base ?? '').replace(/:+$/, '')}:`;
   if (prefix === ':') throw new TypeError('options.base is required: pass the prefix for all keys of this storage');
-  const client = new CairnClient({ strict: true, ...connection });
+  const client = new CairnClient(connection);
   const disposed = new AbortController();
   const read = (key: string): Promise<RawEntry | null> => client.getRaw(prefix + key);
   // A ttl that Nitro takes from a variable is text.

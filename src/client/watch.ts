@@ -13,7 +13,7 @@ import { filterText } from './filter-text.js';
 import { keyedResult } from './keyed-result.js';
 import type { WatchOptions } from './options.js';
 import type { FilteredWatchOptions } from './query-types.js';
-import { hintOfTimes, requireQueries } from './query.js';
+import { requireQueries } from './query.js';
 import { rangePages } from './range.js';
 import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
@@ -72,7 +72,6 @@ export function watchOf(
   if (previous && keysOnly)
     throw new TypeError('options: previous and keysOnly cannot be combined, because keysOnly omits all values');
   const filter = options.filter === undefined ? null : filterText(options.filter);
-  if (filter !== null) hintOfTimes(calls, filter);
   const request = {
     ranges: watchedRanges(options),
     since,

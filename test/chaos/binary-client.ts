@@ -1,3 +1,4 @@
+import { tryBatch } from '../../src/client/bulk.js';
 import { CairnClient, ClientError, ConflictError, type WriteOptions } from '../../src/client/index.js';
 import type { Condition, Outcome } from '../../sim/checkers/operation.js';
 import type { BatchEntry, ClusterClient, ScanOutcome, StaleOutcome } from '../../sim/cluster/cluster-client.js';
@@ -67,7 +68,10 @@ export class BinaryChaosClient implements ClusterClient {
 
   async batch(entries: readonly BatchEntry[]): Promise<readonly Outcome[]> {
     try {
-      const results = await this.#client.batch(entries.map(({ key, value }) => ({ put: key, value })));
+      const results = await tryBatch(
+        this.#client,
+        entries.map(({ key, value }) => ({ put: key, value })),
+      );
       return results.map((result) =>
         result.error === undefined
           ? { kind: 'written', revision: result.revision }

@@ -63,15 +63,13 @@ test('concurrent changes of the catalog all succeed, and `close` waits for them'
   for (const prefix of listed) await other.deleteSchema(prefix);
 });
 
-test('a validator in a schema causes a warning, and its conversion to draft-07 is enforced', async (t) => {
-  const cairn = node.client(t, { strict: true });
-  const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
+test('a validator in a schema is refused, and its conversion to draft-07 is enforced', async (t) => {
+  const cairn = node.client(t);
   const $schema = 'http://json-schema.org/draft-07/schema#';
   await cairn.setSchema('zod:', { $schema, properties: { parse: { type: 'string' } } });
   await assert.rejects(cairn.put('zod:1', { parse: 5 }), { name: 'SchemaError' });
-  assert.equal(mock.callCount(), 0);
-  await cairn.setSchema('zod:', { properties: { name: { def: { type: 'string' }, parse: String } } });
-  assert.match(String(mock.calls[0]!.arguments[0]), /"zod:".*z\.toJSONSchema/);
+  const validator = { properties: { name: { def: { type: 'string' }, parse: String } } };
+  await assert.rejects(cairn.setSchema('zod:', validator), { name: 'TypeError', message: /"zod:".*z\.toJSONSchema/ });
 });
 
 test('only an administrator changes indexes and schemas, and others see those of their keys', async (t) => {

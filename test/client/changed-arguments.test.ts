@@ -99,7 +99,7 @@ test('the getters and methods of an options class work after the options were co
 });
 
 test('a call that returns a generator throws the error of an argument in its loop, not before', async () => {
-  const { client } = new ScriptedCluster({ strict: true });
+  const { client } = new ScriptedCluster();
   const wrong = { prefix: 5 } as never;
   const generators = [
     ...(['range', 'rangeRaw', 'rangeKeys', 'list', 'query', 'queryRaw', 'watch', 'watchRaw'] as const).map((method) =>

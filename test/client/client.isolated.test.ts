@@ -6,6 +6,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { BinaryClient } from '../../src/client/client.js';
 import {
   AuthError,
+  BatchError,
   CairnClient,
   ClientError,
   ConflictError,
@@ -113,20 +114,27 @@ test('delete says whether there was a value', async (t) => {
   assert.equal((await client.delete('a')).deleted, false);
 });
 
-test('a batch gives a result for each operation', async (t) => {
+test('a batch with a failed operation throws, with a result for each operation', async (t) => {
   const { server } = await startServer(t);
   const client = clientFor(t, server.port);
   await client.put('c', 1);
-  const results = await client.batch([
-    { put: 'a', value: { x: 1 } },
-    { put: 'b', bytes: Buffer.from('hi'), contentType: 'text/plain' },
-    { put: '', value: 1 },
-    { delete: 'c' },
-  ]);
+  const error = await rejection(
+    client.batch([
+      { put: 'a', value: { x: 1 } },
+      { put: 'b', bytes: Buffer.from('hi'), contentType: 'text/plain' },
+      { put: '', value: 1 },
+      { delete: 'c' },
+    ]),
+  );
+  assert.ok(error instanceof BatchError);
+  assert.match(error.message, /^1 of 4 operations failed, and the others were written.*operations\[2\]: /);
+  assert.deepEqual([error.code, error.outcome, error.cause], ['batch_failed', 'unknown', error.results[2]!.error]);
   assert.deepEqual(
-    results.map((result) => (result.error === undefined ? result.deleted : result.error.code)),
+    error.results.map((result) => (result.error === undefined ? result.deleted : result.error.code)),
     [false, false, 'invalid_key', true],
   );
+  assert.deepEqual((await client.get('a'))!.value, { x: 1 });
+  await assert.rejects(client.batch([{ put: '', value: 1 }]), { outcome: 'refused', message: /operations failed;/ });
 });
 
 test('getMany keeps the order of its keys', async (t) => {
@@ -804,15 +812,12 @@ test('a client whose options can\u2019t be right is not made', () => {
   for (const options of [undefined, null, '127.0.0.1:9090', { endpoints: '127.0.0.1:9090' }, { endpoints: [5] }]) {
     assert.throws(made(options), TypeError);
   }
-  assert.throws(
-    made({ endpoints: ['a:1'], deadlineMS: 5, strict: true }),
-    /expected one of endpoints, .*, found "deadlineMS"/,
-  );
+  assert.throws(made({ endpoints: ['a:1'], deadlineMS: 5 }), /expected one of endpoints, .*, found "deadlineMS"/);
 });
 
-test('a ttl may have fractions of a second; a strict client refuses 0, also in a batch, with what to write instead', async (t) => {
+test('a ttl may have fractions of a second; the client refuses 0, also in a batch, with what to write instead', async (t) => {
   const { server, service } = await startServer(t);
-  const client = clientFor(t, server.port, { strict: true });
+  const client = clientFor(t, server.port);
   await client.put('a', 1, { ttlSeconds: 0.25 });
   assert.equal((await client.get('a'))!.expiresAt!.getTime(), service.nowMs + 250);
   for (const call of [
@@ -870,17 +875,17 @@ test('ifRevision 0 holds when there is no such key', async (t) => {
   assert.ok(error instanceof ConflictError);
 });
 
-test('a strict client refuses a condition on a revision that is not there', async (t) => {
+test('the client refuses a condition on a revision that is not there', async (t) => {
   const { server } = await startServer(t);
-  const client = clientFor(t, server.port, { strict: true });
+  const client = clientFor(t, server.port);
   const read: { revision?: number } = {};
   const options = { ifRevision: read.revision } as unknown as { ifRevision: number };
   await assert.rejects(client.put('a', 1, options), { name: 'TypeError', message: /0 when there was no such key/ });
 });
 
-test('a strict client refuses a batch that names a key twice as a whole', async (t) => {
+test('the client refuses a batch that names a key twice as a whole', async (t) => {
   const { server } = await startServer(t);
-  const client = clientFor(t, server.port, { strict: true });
+  const client = clientFor(t, server.port);
   const operations = [{ put: 'a', value: 'old' }, { delete: 'b' }, { put: 'a', value: 'new' }];
   await assert.rejects(client.batch(operations), { code: 'invalid_request', message: /operations\[2\]/ });
   assert.equal(await client.get('a'), null);

@@ -22,7 +22,7 @@ interface World {
 async function world(t: TestContext, options: Partial<ClientOptions> = { consistency: 'stale' }): Promise<World> {
   const { server, service } = await startServer(t);
   service.blocked = true;
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`], strict: true, ...options });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`], ...options });
   t.after(() => client.close());
   const spies = (['get', 'multiGet', 'openScan'] as const).map((name) => t.mock.method(service, name).mock);
   const readsOf = async (call: () => Promise<unknown>): Promise<Demand[]> => {
@@ -79,14 +79,6 @@ test('the options of a call raise the demand, drop it, or make the read lineariz
   assert.deepEqual(await readsOf(() => client.get('a', { minRevision: 0 })), [0]);
   assert.deepEqual(await readsOf(() => client.get('a', { consistency: 'linearizable' })), ['linearizable']);
   await assert.rejects(client.get('a', { minRevision: -1 }), InvalidRequestError);
-});
-
-test('a consistency that a stale client does not know makes the read linearizable', async (t) => {
-  const { client, readsOf } = await world(t, { consistency: 'stale', strict: false });
-  t.mock.method(process, 'emitWarning', () => undefined);
-  const options = { consistency: 'strong' as 'linearizable' };
-  assert.deepEqual(await readsOf(() => client.get('a', options)), ['linearizable']);
-  assert.deepEqual(await readsOf(() => client.range({ ...options, limit: 1 }).next()), ['linearizable']);
 });
 
 test('a stale read of another client demands nothing, so it works without a majority', async (t) => {

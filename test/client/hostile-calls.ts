@@ -187,7 +187,7 @@ function deepArray(levels: number): unknown {
 }
 
 async function main(port: string): Promise<void> {
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${port}`], deadlineMs: 60_000, strict: true });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${port}`], deadlineMs: 60_000 });
   const reports: Promise<CallReport>[] = [];
   const report = (call: string, run: () => Promise<unknown>): void => {
     let promise: Promise<unknown>;
@@ -225,14 +225,7 @@ async function main(port: string): Promise<void> {
     );
     each<BatchOperation>('batch', 'an operation', NO_OPERATIONS, (operation) => client.batch([operation]));
     each<BatchOperation[]>('batch', 'operations', { ...OF_NO_TYPE, holes: HOLES }, (all) => client.batch(all));
-    // A batch reports the node's refusal in a result. Newer versions of Node.js encode a value of any depth.
-    const {
-      'above the limit of a value': _,
-      '200 levels': _deep,
-      '100,000 levels': _deeper,
-      ...notEncodable
-    } = NO_VALUES;
-    each('batch', 'a value', notEncodable, (value) => client.batch([{ put: 'a', value }]));
+    each('batch', 'a value', NO_VALUES, (value) => client.batch([{ put: 'a', value }]));
 
     each<object>('get', 'options', NO_READ_OPTIONS, (options) => client.get('a', options));
     each<object>('getRaw', 'options', NO_READ_OPTIONS, (options) => client.getRaw('a', options));
@@ -266,7 +259,7 @@ async function main(port: string): Promise<void> {
     each<string>('tx.get', 'key', NO_KEYS, (key) => within((tx) => tx.get(key)));
     each<string[]>('tx.getMany', 'keys', OF_NO_TYPE, (keys) => within((tx) => tx.getMany(keys)));
     each<string>('tx.put', 'key', NO_KEYS, (key) => within((tx) => tx.put(key, 1)));
-    each('tx.put', 'value', notEncodable, (value) => within((tx) => tx.put('a', value)));
+    each('tx.put', 'value', NO_VALUES, (value) => within((tx) => tx.put('a', value)));
     const putOptions = { ...NO_EXPIRIES, 'a condition': { ifRevision: 1 }, 'unknown member': { tll: 5 } };
     each<object>('tx.put', 'options', putOptions, (options) => within((tx) => tx.put('a', 1, options)));
     each<string>('tx.getRaw', 'key', NO_KEYS, (key) => within((tx) => tx.getRaw(key)));
@@ -301,7 +294,7 @@ async function main(port: string): Promise<void> {
     each<object>('lock', 'options', lockOptions, (options) => client.lock('a', options, work));
     each<() => void>('lock', 'work', noFunctions, (work) => client.lock('a', {}, work));
     each<string>('elect', 'name', NO_KEYS, (name) => next(client.elect(name, 1)));
-    each('elect', 'value', notEncodable, (value) => next(client.elect('a', value)));
+    each('elect', 'value', NO_VALUES, (value) => next(client.elect('a', value)));
     each<string>('leader', 'name', NO_KEYS, (name) => client.leader(name));
     each<string>('leaders', 'name', NO_KEYS, (name) => next(client.leaders(name)));
     each<object>('ping', 'options', NO_OPTIONS, (options) => client.ping(options));

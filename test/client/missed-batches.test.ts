@@ -6,7 +6,7 @@ test('deleteRange needs one request for the keys of an earlier batch that its sn
   const cluster = new ScriptedCluster({ routing: false });
   await cluster.warmUp();
   cluster.respond = ({ range }) => (range ? { rangePage: { revision: 1, done: true, items: [] } } : undefined);
-  const batch = cluster.client.batch(Array.from({ length: 101 }, (_, i) => ({ put: `a:${i % 100}`, value: i })));
+  const batch = cluster.client.batch(Array.from({ length: 100 }, (_, i) => ({ put: `a:${i}`, value: i })));
   const [{ deleted }] = await cluster.scheduler.run(Promise.all([cluster.client.deleteRange({ prefix: 'a:' }), batch]));
   assert.equal(deleted, 100);
   const keys = cluster.requests[2]!.deleteUnchanged!.keys!.map((key) => Buffer.from(key).toString());

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { tryBatch } from '../../src/client/bulk.js';
 import type { ClientError } from '../../src/client/errors.js';
 import type { ResponseFields } from '../../src/encoding/codec/client-protocol.js';
 import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.js';
@@ -65,7 +66,12 @@ async function batchAfter(responses: ResponseFields[], maxAttempts: number): Pro
     slots.add(`${session!.slot} ${session!.sequence}`);
     return responses.shift();
   };
-  const results = await cluster.scheduler.run(cluster.client.batch(['a', 'b'].map((put) => ({ put, value: 1 }))));
+  const results = await cluster.scheduler.run(
+    tryBatch(
+      cluster.client,
+      ['a', 'b'].map((put) => ({ put, value: 1 })),
+    ),
+  );
   assert.equal(slots.size, 1);
   return [...results.map((result) => (result.error ? result.error.outcome : result.revision)), requestCount];
 }

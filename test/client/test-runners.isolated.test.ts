@@ -64,7 +64,7 @@ test('instanceof gives the same results for the classes of two copies of the pac
 
 test('a client works under fake timers, with dates and bytes of another realm', async (t) => {
   const { server } = await startServer(t);
-  const client = new copy.CairnClient({ endpoints: [`127.0.0.1:${server.port}`], routing: false, strict: true });
+  const client = new copy.CairnClient({ endpoints: [`127.0.0.1:${server.port}`], routing: false });
   t.after(() => client.close());
   await client.put('a', Uint8Array.of(1, 2).buffer, { expiresAt: new Date(Date.now() + 3_600_000) });
   assert.deepEqual([...(await client.get<Uint8Array>('a'))!.value], [1, 2]);

@@ -5,7 +5,7 @@ import { startServer } from '../server/api/binary/harness.js';
 
 async function clientOf(t: TestContext): Promise<CairnClient> {
   const { server } = await startServer(t);
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`], strict: true });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
   t.after(() => client.close());
   return client;
 }

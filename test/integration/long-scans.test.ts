@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { tryBatch } from '../../src/client/bulk.js';
 import { CairnClient } from '../../src/client/index.js';
 import { afterwards, SEVERAL_PARTITIONS, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
@@ -16,7 +17,9 @@ test("a node's worker threads count, export and query keys from tables and memta
   for (let i = 0; i < KEYS.length; i += 1000) {
     const puts = KEYS.slice(i, i + 1000).map((key) => ({ put: key, value: VALUE }));
     // While a small memtable waits for its flush, some partitions refuse their part.
-    await until('a batch is written', async () => (await client.batch(puts)).every(({ error }) => error === undefined));
+    await until('a batch is written', async () =>
+      (await tryBatch(client, puts)).every(({ error }) => error === undefined),
+    );
   }
   const get = async (port: number, path: string): Promise<string> =>
     (await fetch(`http://127.0.0.1:${port}${path}`)).text();

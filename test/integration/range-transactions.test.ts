@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { tryBatch } from '../../src/client/bulk.js';
 import { Prng } from '../../sim/prng.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import {
@@ -301,7 +302,7 @@ test('a commit checks 100,000 keys, and rejects more', async (t) => {
   for (let first = 0; first < 100_000; first += 5000) {
     const puts = Array.from({ length: 5000 }, (_, i) => ({ put: `${prefix}${first + i}`, value: 0 }));
     await until('the small memtable takes the batch', async () =>
-      (await client.batch(puts)).every(({ error }) => !error),
+      (await tryBatch(client, puts)).every(({ error }) => !error),
     );
   }
   assert.equal((await client.count({ prefix })).count, 100_000);

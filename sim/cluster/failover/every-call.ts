@@ -60,6 +60,6 @@ export async function beginRange(client: BinaryClient, prefix: string): Promise<
 /** Writes `{ n }` to the nth key, in one batch. */
 async function fill(client: BinaryClient, prefix: string, count: number): Promise<string[]> {
   const keys = Array.from({ length: count }, (_, n) => `${prefix}${n}`);
-  for (const { error } of await client.batch(keys.map((put, n) => ({ put, value: { n } })))) if (error) throw error;
+  await client.batch(keys.map((put, n) => ({ put, value: { n } })));
   return keys;
 }

@@ -1,7 +1,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { clockStepsOf } from '../../client/clock-steps.js';
 import { useClockSteps } from '../terminal/cluster-times.js';
-import { demandRevision, turnHintsOff } from '../../client/bulk.js';
+import { demandRevision } from '../../client/bulk.js';
 import { CairnClient, UnavailableError } from '../../client/index.js';
 import { clientTls } from './client-tls.js';
 import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
@@ -41,7 +41,6 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
     routing: (options.isBulk === true || options.isStream === true) && options.isMapped !== true,
     ...(options.isBulk !== true && { maxAttempts: 3 }),
   });
-  turnHintsOff(client);
   if (options.minRevision !== undefined) demandRevision(client, options.minRevision);
   try {
     await connect(client, endpoints, options);

@@ -8,7 +8,6 @@ import {
 } from '../../encoding/codec/client-protocol.js';
 import { withinPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { longListProblem } from '../../base/txn-lengths.js';
-import { mergePatchHint } from '../../encoding/json/update-syntax.js';
 import type { Calls } from '../calls.js';
 import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.js';
 import { ClientError, clientError } from '../errors.js';
@@ -52,7 +51,6 @@ export function sendTxn(
   isOfLock = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
   const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
-  for (const { patch } of operations) if (patch) calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(patch.patch!));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: operations.every(({ get }) => get),
     ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
@@ -152,7 +150,7 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
       return ttlSeconds === undefined ? { increment: fields } : { expiringIncrement: { ...fields, ttlSeconds } };
     }
   }
-  return batchFields(operation, where, true, ownsBytes);
+  return batchFields(operation, where, ownsBytes);
 }
 
 function storedKeyOf({ put, patch, increment, expiringIncrement }: OperationFields): Uint8Array | [] {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { test, type TestContext } from 'node:test';
+import { tryBatch } from '../../../src/client/bulk.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { BinaryClient } from '../../../src/client/client.js';
 import { CairnClient } from '../../../src/client/index.js';
@@ -70,7 +71,10 @@ test('a part of a batch that fails leaves the others as they are', async (t) => 
   const client = clientOf(t, nodes[0]!);
   await untilDirect(client, nodes);
   nodes[1]!.service.writeError = new CairnError('disk_full', 'no room');
-  const results = await client.batch(KEYS.map((key) => ({ put: key, value: 1 })));
+  const results = await tryBatch(
+    client,
+    KEYS.map((key) => ({ put: key, value: 1 })),
+  );
   for (const [i, key] of KEYS.entries()) {
     assert.equal(results[i]!.error?.code, leaderOf(nodes, key) === nodes[1] ? 'disk_full' : undefined);
   }

@@ -1,25 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnClient, ConflictError, QueryError, SchemaError } from '../../../src/client/index.js';
+import { CairnClient, QueryError, SchemaError } from '../../../src/client/index.js';
 import * as seventh from './program-of-0-6-0.js';
 import * as sixth from './program-of-0-5-0.js';
 import * as fifth from './program-of-0-4-0.js';
 import * as third from './program-of-0-2-0.js';
 import * as second from './program-of-0-1-1.js';
-import * as first from './program-of-0-1-0.js';
 
 // The build checks the types of these programs. Here run the parts whose types the releases disagree on.
 
 const endpoints = ['127.0.0.1:1'];
-
-test('a program of release 0.1.0 reads `token` as a string and `extra` as scalars', async () => {
-  const [client, ...token] = first.connect({ endpoints, token: 'abc', region: 'eu' });
-  await client.close();
-  assert.deepEqual(token, ['abc', 3]);
-  const extra = { currentRevision: 7 };
-  const error = new ConflictError('precondition_failed', 'message', 'refused', { extra });
-  assert.deepEqual(first.describe(error, 'currentRevision'), ['precondition_failed', 'refused', extra, 7]);
-});
 
 test('a program of release 0.1.1 reads `violations` from `extra`', () => {
   const violations = [{ path: '/a', message: 'expected a number' }];

@@ -3,6 +3,7 @@ import { ClientError, ConflictError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
 import type { PastValue } from '../../../streams/backup/format/file-reader.js';
 import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
+import type { BatchWriter } from '../transfer/operation-sender.js';
 
 /** The most keys that the output names. Further keys are only counted. */
 const MAX_NAMES = 5;
@@ -42,7 +43,7 @@ export interface ConditionalOptions {
 }
 
 /** Writes what a backup has, unless others have changed the key since the restore began. */
-export class ConditionalWrites implements Pick<CairnClient, 'batch'> {
+export class ConditionalWrites implements BatchWriter {
   readonly written = new KeyCount();
   readonly deleted = new KeyCount();
   /** These keys have the value already. */

@@ -11,15 +11,15 @@ import type { PastSettings } from '../../../streams/backup/restore/past-settings
 import type { Violation } from '../../../base/errors.js';
 import { parseJsonText } from '../../../base/parse-json.js';
 import { AuthError, clientError, SchemaError, type ClientError } from '../../../client/errors.js';
-import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
+import type { BatchOperation, BatchResult } from '../../../client/index.js';
 import { schemaJobs } from '../../../encoding/json/schema/jobs.js';
 import { violationError } from '../../../database/schemas/prefix-rule.js';
 import { messageOf } from '../../exit-code.js';
+import type { BatchWriter } from '../transfer/operation-sender.js';
 import type { Put } from './conditional-writes.js';
 import { checkSchemaChange, currentSchemas, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
 
 type PastSchema = PastSettings['schemas'][number];
-type Writer = Pick<CairnClient, 'batch'>;
 
 export interface SchemaGateOptions {
   /** The schemas of the time that is restored. */
@@ -52,7 +52,7 @@ export class SchemaGate {
   }
 
   /** Wraps a writer. If a schema rejects a write and may be relaxed, the write is repeated. */
-  wrap(writer: Writer): Writer {
+  wrap(writer: BatchWriter): BatchWriter {
     const send = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
       const results = await writer.batch(operations);
       await this.#interruption;

@@ -1,12 +1,12 @@
 import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.js';
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import type { PastState } from '../../../streams/backup/restore/past-state.js';
-import { putSpans } from '../../../client/bulk.js';
+import { putSpans, tryBatch } from '../../../client/bulk.js';
 import type { ClientError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
 import { NotServingError } from '../../exit-code.js';
 import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
-import { keyBytesOf, OperationSender, type Line } from '../transfer/operation-sender.js';
+import { keyBytesOf, OperationSender, type BatchWriter, type Line } from '../transfer/operation-sender.js';
 import { spansOfOperation } from '../transfer/plain-line.js';
 import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
@@ -99,10 +99,10 @@ export async function writeDifferences(
 }
 
 /** Writes without conditions. Puts of JSON skip the client's checks of options and of duplicate keys. */
-function plainWriter(client: CairnClient, etcdWrites: ConditionalWrites): Pick<CairnClient, 'batch'> {
+function plainWriter(client: CairnClient, etcdWrites: ConditionalWrites): BatchWriter {
   const write = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
     const puts = operations.map(spansOfOperation);
-    return puts.every((put) => put !== null) ? putSpans(client, puts) : client.batch(operations);
+    return puts.every((put) => put !== null) ? putSpans(client, puts) : tryBatch(client, operations);
   };
   return {
     async batch(operations) {

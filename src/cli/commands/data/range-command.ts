@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { groupOf } from '../../../base/key-groups.js';
-import { immediateSuccessor, successorOfPrefix, swappedBoundsHint } from '../../../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix } from '../../../base/key-ranges.js';
 import { rawRangePage } from '../../../client/bulk.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
@@ -166,8 +166,6 @@ export async function selectKeys(
     ...(startKey === undefined ? {} : { startKey }),
     ...(endKey === undefined ? {} : { endKey }),
   };
-  const hint = swappedBoundsHint(Buffer.from(startKey ?? ''), endKey === undefined ? null : Buffer.from(endKey));
-  if (hint !== null) warn(terminal, hint);
   const probe = async (at: number): Promise<void> => {
     for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
   };

@@ -35,8 +35,7 @@ export function binaryTargets(options: ConnectionOptions & { readonly connection
         await client.putRaw(key, value, { contentType: 'application/json' });
       },
       async putMany(keys, value) {
-        const results = await client.batch(keys.map((put) => ({ put, bytes: value, contentType: 'application/json' })));
-        for (const result of results) if (result.error !== undefined) throw result.error;
+        await client.batch(keys.map((put) => ({ put, bytes: value, contentType: 'application/json' })));
       },
       close: () => client.close(),
     };

@@ -2,7 +2,7 @@ import { DISCARDED_WRITE_MESSAGE } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { partitionOf } from '../../../base/placement.js';
 import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.js';
-import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
+import type { BatchOperation, BatchResult } from '../../../client/index.js';
 import type { PutSpans } from '../../../encoding/codec/client-hot-codec.js';
 import { messageOf } from '../../exit-code.js';
 import { PlainLine, spansOf } from './plain-line.js';
@@ -10,7 +10,9 @@ import { firstNumberOf, HASH_RANGES, RequestQueue, type Line, type Request } fro
 
 export type { Line };
 
-export interface BatchWriter extends Pick<CairnClient, 'batch'> {
+export interface BatchWriter {
+  /** Unlike the client's method, this one returns the errors of single operations among the results. */
+  batch(operations: readonly BatchOperation[]): Promise<BatchResult[]>;
   /** Works like `batch`, and costs less. */
   putSpans?(puts: readonly PutSpans[]): Promise<BatchResult[]>;
 }

@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { ALL_KEYS, covers, without } from '../../../base/key-ranges.js';
-import { putSpans } from '../../../client/bulk.js';
+import { putSpans, tryBatch } from '../../../client/bulk.js';
 import type { CairnClient } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
@@ -48,7 +48,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
   await withClient({ ...options, isBulk: true }, async (client) => {
     await checkRights(client, input);
     const progress = input.startProgress();
-    const writer = { batch: client.batch.bind(client), putSpans: putSpans.bind(null, client) };
+    const writer = { batch: tryBatch.bind(null, client), putSpans: putSpans.bind(null, client) };
     const sender = new OperationSender(writer, { ...options, name, mayRegroup: true }, (text) => say(terminal, text));
     const locks = input.skipsLocks ? new ImportLocks(client) : null;
     let problem: Error | null = null;
