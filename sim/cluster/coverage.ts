@@ -88,6 +88,7 @@ const OF_ORDINARY_RUNS = [
   'fault slow-node',
   'fault broken-link',
   'fault clock-jump',
+  'most clocks ahead for a moment',
   'fault clock-drift',
   'fault disk-full',
   'fault flipped-disk-byte',

@@ -26,6 +26,19 @@ const MAX_NODES = 9;
 
 const LONGEST_BACKLOG_MS = 1000;
 
+/** Most wall clocks are ahead until the fault ends. Their revision clocks then stay ahead of those of the other nodes. */
+function jumpMostClocks(cluster: SimCluster, prng: Prng): () => void {
+  const hosts = shuffled(prng, cluster.hosts).slice(0, (cluster.hosts.length >> 1) + 1);
+  const jump = (jumpMs: number): void => {
+    for (const { machine } of hosts) machine.clock.jumpWall(jumpMs);
+    cluster.clocks.look();
+  };
+  const aheadMs = prng.pick([2, 5, 20]) * 60_000;
+  jump(aheadMs);
+  cluster.reached.count('most clocks ahead for a moment');
+  return () => jump(-aheadMs);
+}
+
 /** The function that injects each fault. It returns a function that undoes the fault. */
 const INFLICT: Partial<Record<Fault, Inflict>> = {
   kill: (cluster, prng) => stop(cluster, prng, 'exit'),
@@ -107,6 +120,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     const isSmall = cluster.names.length <= 2;
     const host = isSmall ? (cluster.wrongClock ??= prng.pick([...cluster.hosts])) : prng.pick([...cluster.hosts]);
     const jumpMs = prng.pick([-DAY_MS, -5000, -200, 200, 5000, DAY_MS]);
+    if (!isSmall && jumpMs === 200) return jumpMostClocks(cluster, prng);
     // A single node follows its own clock, and deduplicates retried writes for only 25 hours.
     const isTooFar = jumpMs === DAY_MS && cluster.names.length === 1 && cluster.hasLeapt;
     if (jumpMs === DAY_MS) cluster.hasLeapt = true;
@@ -263,9 +277,9 @@ function failInAWrite(cluster: SimCluster, prng: Prng): (() => Promise<void>) | 
   };
 }
 
-function shuffled(prng: Prng, names: readonly string[]): string[] {
-  const left = [...names];
-  return names.map(() => left.splice(prng.below(left.length), 1)[0]!);
+function shuffled<T>(prng: Prng, items: readonly T[]): T[] {
+  const left = [...items];
+  return items.map(() => left.splice(prng.below(left.length), 1)[0]!);
 }
 
 /** The faults that lose data on a disk. Within a run, they all hit the same node. */

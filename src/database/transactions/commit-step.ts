@@ -13,7 +13,6 @@ import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { NeedsFetch } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
 import { Step, type Age, type Evaluation } from '../writes/step.js';
-import { tooFarAhead } from './resolve-step.js';
 import { Effort, readBytesOf } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import { deleteCommitRecords, type CleanupQueue } from './cleanup-queue.js';
@@ -90,7 +89,8 @@ export class CommitStep extends Step {
     if (!live.isOpen || (group.raft.term !== term && !bugPlanted('txn-attempt-outlives-term'))) {
       return new CairnError('not_leader', "the partition's leader changed before the transaction was committed");
     }
-    if (this.above > host.latestTrusted) return tooFarAhead();
+    // The revision of an intent is in a log already. Only a reader can bring a timestamp that no quorum has accepted.
+    if (live.above > host.latestTrusted) return tooFarAhead();
     if (this.#hasTwin(group)) return keyLocked('another attempt of the same request may be in progress');
     const hasExpired = others.some(({ prepared }) => prepared.ends <= revision);
     if (!hasExpired || bugPlanted('txn-decided-after-expiry')) return null;
@@ -184,4 +184,12 @@ function firstFailedOf({ primary, others, knownFailure }: CommitStepOptions, fai
     ...others.map(({ part, prepared }) => part.positions.compares[prepared.failedCompare]),
   ].filter((position) => position !== undefined);
   return positions.length === 0 ? -1 : Math.min(...positions);
+}
+
+function tooFarAhead(): CairnError {
+  return new CairnError(
+    'unavailable',
+    'the transaction cannot be completed yet, because the clocks of the nodes differ by more than a minute; ' +
+      'check the clocks, then retry',
+  );
 }

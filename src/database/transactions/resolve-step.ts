@@ -1,4 +1,3 @@
-import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
@@ -26,7 +25,7 @@ export interface ResolveStepOptions {
   readonly attempt: Attempt;
   /** Null means that the attempt is aborted. */
   readonly committed: Committed | null;
-  readonly host: Pick<GroupHost, 'latestTrusted' | 'groups'>;
+  readonly host: Pick<GroupHost, 'groups'>;
   readonly locks: { resolving(group: Group, attempt: Attempt): void };
 }
 
@@ -46,12 +45,9 @@ export class ResolveStep extends Step {
     this.#key = recordKey('intent', options.group.partition, options.attempt);
   }
 
+  /** The commit is final, so its revision counts even if it is far ahead of this node's clock (rule no-lock-stays). */
   override get above(): Revision {
     return this.#options.committed?.revision ?? 0;
-  }
-
-  override refusal(): CairnError | null {
-    return this.above <= this.#options.host.latestTrusted ? null : tooFarAhead();
   }
 
   evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
@@ -64,7 +60,7 @@ export class ResolveStep extends Step {
 
   /** Adds its rows to the entry of another write. Returns false if it needs an entry of its own. */
   join({ state, limits, revision, rows }: Evaluation): boolean {
-    if (revision <= this.above || this.refusal() !== null) return false;
+    if (revision <= this.above) return false;
     const intent = state.read(this.#key, TRANSACTIONS);
     if (intent === NOT_HERE || intent === null || intent.recordLength > MAX_JOINING_BYTES) return false;
     if (rows.length + ROWS_PER_RECORD * MAX_JOINING_BYTES > limits.maxEntryBytes) return false;
@@ -102,12 +98,4 @@ export class ResolveStep extends Step {
     const { locks, group, attempt } = this.#options;
     locks.resolving(group, attempt);
   }
-}
-
-export function tooFarAhead(): CairnError {
-  return new CairnError(
-    'unavailable',
-    'the transaction cannot be completed yet, because the clocks of the nodes differ by more than a minute; ' +
-      'check the clocks, then retry',
-  );
 }

@@ -140,7 +140,10 @@ export class GroupHost {
         networkJitterMs: () => options.links.jitterMs,
       }),
       hasPeers: () => !this.isAlone,
-      checkClock: () => this.checkClock(),
+      checkClock: () => {
+        this.#followDistantLogs();
+        this.checkClock();
+      },
       tickMs: options.tickMs,
       takesPart: () => this.missingMembers.length === 0,
     });
@@ -353,6 +356,15 @@ export class GroupHost {
   /** The highest timestamp that this node accepts from another node. */
   get latestTrusted(): Revision {
     return this.clusterClocks.latestTrusted(this.now());
+  }
+
+  /**
+   * If most wall clocks are far ahead for a moment, only some revision clocks may follow them, and those stay ahead for
+   * days. The other nodes would reject their timestamps for as long, so they follow the logs of their replicas.
+   */
+  #followDistantLogs(): void {
+    const latest = this.clusterClocks.latestTrusted(this.#revisionClock.reached);
+    for (const { lastRevision } of this.allGroups) if (lastRevision > latest) this.raiseClock(lastRevision);
   }
 
   /**

@@ -14,6 +14,7 @@ import { Idempotency } from '../../../src/database/writes/idempotency/idempotenc
 import { CommitStep } from '../../../src/database/transactions/commit-step.js';
 import type { Evaluation } from '../../../src/database/writes/step.js';
 import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
+import type { Step } from '../../../src/database/writes/step.js';
 import { CleanupQueue } from '../../../src/database/transactions/cleanup-queue.js';
 import type { LeaderLocks } from '../../../src/database/transactions/leader-locks.js';
 import { PrepareStep, type PreparedPart } from '../../../src/database/transactions/prepare-step.js';
@@ -119,6 +120,25 @@ test('Rule decided-above-locks: the revision of a commit record is above its int
   assert.equal(step.above, 150);
 });
 
+test('an intent that is far ahead of the clock commits, but the timestamp of a reader does not move the clock', () => {
+  const { live, step } = decide({ revision: 20_000 });
+  assert.equal(step.refusal(leading(TERM), 20_001), null);
+  live.above = 20_000;
+  assert.equal(step.refusal(leading(TERM), 20_001)?.code, 'unavailable');
+});
+
+test('Rule no-lock-stays: an intent is resolved however far its commit is ahead of the clock', () => {
+  const committed = { revision: Number.MAX_SAFE_INTEGER - 100, succeeded: true };
+  const step: Step = new ResolveStep({
+    group: leading(TERM),
+    attempt: ATTEMPT,
+    committed,
+    host: { groups: [] },
+    locks,
+  });
+  assert.equal(step.refusal(leading(TERM), committed.revision + 1), null);
+});
+
 test('Rule findings-hold-until-decided: nothing commits on a value that has expired since', () => {
   const { step } = decide({ ends: 200 });
   assert.equal(step.refusal(leading(TERM), 199), null);
@@ -151,7 +171,7 @@ function end(committed: Committed | null, txn = txnOf({ put: { a: 'new' } }), cl
   assert.equal(row!.namespace, TRANSACTIONS, 'a lock changes no data of users');
   const state = { revision: 1, read: () => row!.record, ...PLAIN_STATE };
   const ending = new Entry();
-  const host = { latestTrusted: 10_000, groups: Array<Group>(PARTITIONS) };
+  const host = { groups: Array<Group>(PARTITIONS) };
   const step = new ResolveStep({ group: leading(TERM), attempt: ATTEMPT, committed, host, locks });
   assert.ok(!(step.evaluate(at(300, state, ending.writer)) instanceof CairnError));
   return ending.rows(300);

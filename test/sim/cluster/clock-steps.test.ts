@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { staged } from '../../../sim/cluster/mirrors/mirror-world.js';
 import { runClockSteps } from '../../../sim/cluster/run-clock-steps.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { put, putOf, write } from '../../../sim/writing.js';
+import { put, putOf, write, written } from '../../../sim/writing.js';
 import { offsetMsAt, readTimestampAtTime } from '../../../src/base/clock-steps.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
@@ -124,6 +124,40 @@ test('all nodes and the backup get the same steps', async (t) => {
     assert.equal(Math.round(offsetMsAt(engine.clockSteps, host.now()) / 60_000), 8 * 60);
   }
 });
+
+for (const convertsTimes of [true, false]) {
+  test(`Rule no-lock-stays: after two of three clocks were ahead, ${convertsTimes ? 'with' : 'without'} steps`, async (t) => {
+    const world = await started(t, 3, 4);
+    const { cluster, scheduler } = world;
+    cluster.convertsTimes = convertsTimes;
+    await world.until('each node leads', () => new Set([0, 1, 2, 3].map((i) => cluster.leaderOf(i))).size === 3);
+    const keys = [0, 1, 2, 3].map((partition) => world.keysOf(partition, 1)[0]!);
+    // The leader of the meta group keeps the right time, so it sees no step that it could record.
+    const wrong = cluster.hosts.filter((host) => host !== world.metaLeader());
+    jump(world, 8 * HOUR_MS, wrong);
+    await scheduler.runFor(1000);
+    for (const key of keys) assert.equal(await world.run(world.put(wrong[0]!, key, 'ahead')), 'ok');
+    jump(world, -8 * HOUR_MS, wrong);
+    await scheduler.runFor(2000);
+
+    for (const { service } of nodesOf(world)) {
+      const range = { startKey: Buffer.from('k'), endKey: Buffer.from('l'), reverse: false, keysOnly: false };
+      (await world.run(service.openScan({ ...range, at: 0 }))).close();
+      // The first key decides which partition coordinates.
+      for (const first of keys) {
+        const success = [first, ...keys.filter((key) => key !== first)].map((key) => putOf(4, key, '1'));
+        const puts = success.map((each) => ({ ...each, condition: null }));
+        const outcome = await world.run(write(service, { kind: 'txn', compares: [], success: puts, failure: [] }));
+        assert.equal(written(outcome).code, 'ok');
+      }
+    }
+    await world.until(
+      'no key is locked',
+      () => nodesOf(world).every((node) => node.transactions.records.intentCount === 0),
+      1000,
+    );
+  });
+}
 
 test('a crash, or one wrong clock of three, is no step', async (t) => {
   const world = await started(t, 3, 1);
