@@ -53,6 +53,8 @@ async function choose(connection: Connection, guessed: string, member: Member, t
     const result = await connection.run(`SELECT ${aggregate} FROM ${values} WHERE ${filter}`);
     return (await result.getRowsJson())[0]![0] === true;
   };
+  // A member that is always null has no mixed types, so a statement may order by it.
+  if (guessed === 'JSON' && (await holds('count(value) = 0'))) return { type: '"NULL"' };
   const loaded = losslessSimpleType(guessed, member, table);
   if (guessed === 'DOUBLE' && loaded === 'JSON') return await chooseNumber(holds, member, table);
   return /^(?:DATE|TIMESTAMP)/.test(guessed) ? await chooseTime(holds, guessed, member) : { type: loaded };

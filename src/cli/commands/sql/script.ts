@@ -2,15 +2,14 @@
 import { messageOf, UsageError } from '../../exit-code.js';
 import { confine, type Database } from './database.js';
 import { type Connection, type Result, unexplainedFailure } from './duckdb.js';
-import { sqlName, sqlString, statementsOf, typeSql } from './sql-text.js';
+import { refuseJsonOrder } from './json-order.js';
+import { finiteJson, sqlName, sqlString, statementsOf, typeSql } from './sql-text.js';
 
 /** DuckDB's `ResultReturnType` of a statement that has rows, not only a count of changes. */
 const QUERY_RESULT = 3;
 /** Matches the errors that the script causes, whatever the data is. */
 const MISTAKE =
   /^(?:Parser|Syntax|Binder|Catalog|Permission|Invalid Configuration) Error|configuration has been locked/;
-/** What DuckDB writes for doubles that JSON does not have. The first choice skips strings. */
-const NOT_FINITE = /"[^"\\]*(?:\\.[^"\\]*)*"|(NaN|-?Infinity)/g;
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/^Catalog Error: Table with name/, 'Each table needs --table NAME=PREFIX.'],
@@ -110,7 +109,11 @@ export class Script {
 
   async #runAllButLast(): Promise<void> {
     await confine(this.#database);
-    for (const statement of this.#statements.slice(0, -1)) await explained(this.#connection.run(statement), 0);
+    for (const statement of this.#statements.slice(0, -1)) {
+      await refuseJsonOrder(this.#connection, statement);
+      await explained(this.#connection.run(statement), 0);
+    }
+    await refuseJsonOrder(this.#connection, this.#statements.at(-1)!);
   }
 }
 
@@ -125,11 +128,6 @@ function rowsOf(result: Result, jsonOf: (cell: unknown) => string): Rows {
     if (result.returnType !== QUERY_RESULT) throw unexplainedFailure();
   }
   return { columns: result.columnNames(), rows: rows() };
-}
-
-function finiteJson(json: string): string {
-  if (!json.includes('NaN') && !json.includes('Infinity')) return json;
-  return json.replaceAll(NOT_FINITE, (found, word?: string) => (word === undefined ? found : `"${word}"`));
 }
 
 function explained<T>(running: Promise<T>, addedLines: number): Promise<T> {

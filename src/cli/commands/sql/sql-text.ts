@@ -9,6 +9,14 @@ export function sqlString(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
 
+/** What DuckDB writes for doubles that JSON does not have. The first choice skips strings. */
+const NOT_FINITE = /"[^"\\]*(?:\\.[^"\\]*)*"|(NaN|-?Infinity)/g;
+
+export function finiteJson(json: string): string {
+  if (!json.includes('NaN') && !json.includes('Infinity')) return json;
+  return json.replaceAll(NOT_FINITE, (found, word?: string) => (word === undefined ? found : `"${word}"`));
+}
+
 /** A position within the column `value`. */
 export interface Member {
   /** The name in the nearest struct, or null below a map, whose names are data. */

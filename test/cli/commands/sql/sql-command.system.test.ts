@@ -112,6 +112,37 @@ test('mixed types are JSON, and so is a value for which DuckDB finds no type', a
   assert.match(err, /table b: .* loaded as JSON.*differ only in case.*\n.*table c: .* loaded as JSON/);
 });
 
+test('a statement that would order mixed types as text is refused', async (t) => {
+  const { sql } = await node(t, { a1: '{"n":9,"none":null}', a2: '{"n":100}', a3: '{"n":""}' });
+  for (const statement of [
+    'SELECT key FROM a ORDER BY value.n DESC LIMIT 1',
+    'SELECT max(value.n) FROM a',
+    'SELECT arg_min(key, value.n) FROM a',
+    'SELECT rank() OVER (ORDER BY value.n) FROM a',
+    'SELECT list(key ORDER BY value.n) FROM a',
+    "SELECT key FROM a WHERE value.n > '50'",
+    "SELECT key FROM a WHERE value.n BETWEEN '1' AND '50'",
+    'CREATE TABLE top AS SELECT value.n FROM a ORDER BY 1 LIMIT 1; FROM top',
+    'CREATE VIEW v AS SELECT value.* FROM a; SELECT min(n) FROM v',
+  ]) {
+    const { code, err } = await sql('a', statement);
+    assert.equal(code, 2, statement);
+    assert.match(err, /compare numbers as text.*TRY_CAST/);
+  }
+  assert.equal((await sql('a', "SELECT key FROM a ORDER BY value->'n'", '--json')).code, 2);
+  for (const [statement, out] of [
+    ['SELECT max(TRY_CAST(value.n AS INT)) AS n FROM a', '{"n":100}\n'],
+    ['SELECT arg_min(value.n, key) AS n FROM a', '{"n":9}\n'],
+    ['SELECT count(DISTINCT value.n) AS n, max(value.none) AS none FROM a', '{"n":3,"none":null}\n'],
+    [
+      "SELECT value.n FROM a WHERE 'inf'::DOUBLE > 1e999 OR value.none IS NULL ORDER BY value.none, key LIMIT 1",
+      '{"n":9}\n',
+    ],
+  ] as const) {
+    assert.deepEqual(outcome(await sql('a', statement)), [0, out, '']);
+  }
+});
+
 test('raw values, binary keys and halves of characters are rows too, with a warning', async (t) => {
   const { cairn, sql } = await node(t, { 'a","value":é': String.raw`{"s":"\ud800 \\ud800 \ud83d\ude00 é"}` });
   await cairn(['batch'], '{"keyBase64":"Yf8=","valueBase64":"AAE=","contentType":"image/png"}\n');
