@@ -75,6 +75,8 @@ export interface FeedJson {
   readonly lagSeconds: number;
   /** Why the feed does not run, unless a user has paused it. */
   readonly error?: string;
+  /** A pattern or a bound in the filter that selects other values than its author meant. */
+  readonly warning?: string;
   readonly failedBatch?: FailedBatchJson;
   /** It is 1 at first, and each replay raises it. */
   readonly run: number;

@@ -17,15 +17,14 @@ type Value = { readonly text: string } & (
 
 const NULL: Value = { type: 'null', text: 'null' };
 const RANKS = { null: 0, false: 1, true: 2, number: 3, string: 4, array: 5, object: 5 };
-const SORTED_LENGTH = 256;
 
 /** Whether a value matches. Both are JSON texts; the filter may be an object too. */
 export function modelMatches(filter: string | object, value: string): boolean {
   return matches(parse(typeof filter === 'string' ? filter : JSON.stringify(filter)), parse(value));
 }
 
-/** Compares two JSON texts as `sort` does, or with `length` Infinity as a filter does. */
-export function modelCompare(a: string, b: string, length = SORTED_LENGTH): number {
+/** Compares two JSON texts as `sort` does, or only their first `length` bytes or digits. */
+export function modelCompare(a: string, b: string, length = Infinity): number {
   return compare(parse(a), parse(b), length);
 }
 

@@ -140,7 +140,7 @@ function normal(units: bigint, exponent: number): Exact {
   return units % 10n === 0n ? normal(units / 10n, exponent + 1) : { units, exponent };
 }
 
-const compare = (a: string, b: string): number => modelCompare(a, b, Infinity);
+const compare = (a: string, b: string): number => modelCompare(a, b);
 const isNumber = (text: string): boolean => /^[-\d]/.test(text);
 const ten = (power: number): bigint => 10n ** BigInt(power);
 export const absolute = (units: bigint): bigint => (units < 0n ? -units : units);

@@ -23,7 +23,7 @@ const PREFIXES = [DOCUMENTS, DOCUMENTS, DOCUMENTS, 'doc:a:', 'doc:a:', 'doc:b:',
 /** A key of more than 1,024 bytes is irregular, and so is a value with more than 100 rows. */
 const LONG_KEY_TAIL = '-'.repeat(1030);
 const MANY_TAGS = JSON.stringify(['x', ...Array.from({ length: 101 }, (_, i) => i)]);
-/** Sorts and index rows compare only the first 256 bytes, so these texts tie. */
+/** Index rows have only the first 256 bytes, so these texts tie there. */
 const LONG_TEXTS = ['a', 'b'].map((end) => 'z'.repeat(260) + end);
 
 /** What filters compare each path with. */
@@ -117,7 +117,12 @@ export function anyQuestion(
   const { sort, ...selection } = index === null ? anySelection(prng) : unionFor(prng, index, others);
   if (prng.chance(0.3)) {
     const groupBy = Array.from({ length: prng.below(3) }, () => prng.pick(GROUPS));
-    const compute = Object.fromEntries(COMPUTED.filter(() => prng.chance(0.4)).map((each, i) => [`c${i}`, each]));
+    // A result at a grouped path is refused if a value has an array there.
+    const grouped = groupBy.map((each) => (typeof each === 'string' ? each : each.path));
+    const results = COMPUTED.filter(
+      (each) => prng.chance(0.4) && !grouped.some((path) => Object.values(each).includes(path)),
+    );
+    const compute = Object.fromEntries(results.map((each, i) => [`c${i}`, each]));
     return { kind: 'aggregate', request: { ...selection, groupBy, compute } };
   }
   const page = { limit: prng.pick([1, 2, 5, 100]), ...(prng.chance(0.2) && { keysOnly: true }) };

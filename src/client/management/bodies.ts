@@ -105,6 +105,8 @@ export interface SchemaEntry {
   readonly version: number;
   readonly mode: SchemaMode;
   readonly schemaVersion?: number | undefined;
+  /** A pattern of the schema that matches other strings than its author meant. */
+  readonly warning?: string | undefined;
   readonly schema: unknown;
 }
 

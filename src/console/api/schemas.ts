@@ -12,8 +12,8 @@ export interface PrefixSchema extends Omit<SchemaEntry, 'schema'> {
 export async function readSchemas(signal?: AbortSignal): Promise<readonly PrefixSchema[]> {
   const response = await request('GET', calls.listSchemas.path, { signal });
   return elements(members(await response.text()).get('items')!).map((item) => {
-    const { prefix, version, mode, schemaVersion } = JSON.parse(item) as SchemaEntry;
-    return { prefix, version, mode, schemaVersion, text: members(item).get('schema')! };
+    const { prefix, version, mode, schemaVersion, warning } = JSON.parse(item) as SchemaEntry;
+    return { prefix, version, mode, schemaVersion, warning, text: members(item).get('schema')! };
   });
 }
 

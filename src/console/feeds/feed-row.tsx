@@ -26,7 +26,7 @@ const LEVELS: Readonly<Record<FeedState, string>> = {
 const UP_TO_DATE_SECONDS = 5;
 
 export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.Element {
-  const { name, state, lagSeconds, error, failedBatch } = feed;
+  const { name, state, lagSeconds, error, warning, failedBatch } = feed;
   const isCurrent = state === 'running' && lagSeconds < UP_TO_DATE_SECONDS;
   const change = (call: calls.Call, done: string): void =>
     void send(call)
@@ -42,6 +42,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
         </div>
         <p>{visible(routeText(feed))}</p>
         <p class="note">{visible(factsText(feed))}</p>
+        {warning !== undefined && <p class="warning">{visible(warning)}</p>}
         {failedBatch && <p>{batchSummary(failedBatch)}</p>}
       </div>
       <div class="actions">

@@ -112,6 +112,7 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
         </div>
       </header>
       {schemasError.value !== null && <Failure error={schemasError.value} isSmall />}
+      {stored?.warning !== undefined && <p class="warning">{visible(stored.warning)}</p>}
       {isConflict && (
         <Conflict
           noun="schema"

@@ -30,11 +30,16 @@ export function SchemaLink({ name }: { readonly name: string }): JSX.Element | n
   );
 }
 
-export function SchemaLabels({ mode, schemaVersion }: Pick<PrefixSchema, 'mode' | 'schemaVersion'>): JSX.Element {
+export function SchemaLabels({
+  mode,
+  schemaVersion,
+  warning,
+}: Pick<PrefixSchema, 'mode' | 'schemaVersion' | 'warning'>): JSX.Element {
   return (
     <>
       <span class={`label ${mode === 'warn' ? 'warning' : 'good'}`}>{mode}</span>
       {schemaVersion !== undefined && <span class="label">schema version {schemaVersion}</span>}
+      {warning !== undefined && <span class="label warning">check its patterns</span>}
     </>
   );
 }

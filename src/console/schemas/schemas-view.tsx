@@ -58,11 +58,11 @@ function SchemaList(): JSX.Element {
           ['List the schemas', listSchemasSnippets()],
           ['Set one', setSchemaSnippets('PREFIX', FIRST_TEXT, 'enforce')],
         ]}
-        render={({ prefix, mode, schemaVersion, text }) => (
+        render={({ prefix, mode, schemaVersion, warning, text }) => (
           <Entry
             name={visible(prefix)}
             address={addressOf({ view: 'schemas', name: prefix })}
-            label={<SchemaLabels mode={mode} schemaVersion={schemaVersion} />}
+            label={<SchemaLabels mode={mode} schemaVersion={schemaVersion} warning={warning} />}
             detail={compact(text).slice(0, PREVIEW_CHARACTERS)}
           >
             <a

@@ -27,7 +27,7 @@ export function conditionFailure(command: Delete | Patch, version: Version | nul
   const { value, contentType } = contentOf(version);
   if (contentType !== '') return failure;
   try {
-    if (!new Matcher(parseFilterText(condition.orFilter)).matches(value, 0, value.length)) return failure;
+    if (!new Matcher(parseFilterText(condition.orFilter, true)).matches(value, 0, value.length)) return failure;
     const isMerge = command.kind === 'patch' && command.format === 'merge';
     return isMerge ? new MergePatch(command.patch).typeConflict(new JsonText(value), 0) : null;
   } catch (error) {

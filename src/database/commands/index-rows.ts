@@ -225,7 +225,7 @@ export class IndexRows {
     let at = this.#begin(index.regularStart, fields.length * MAX_ORDER_KEY_BYTES + key.length);
     const { bytes } = this;
     for (let i = 0; i < fields.length; i++) {
-      if (i !== index.arrayField) at = writeSortKey(fields[i]!, false, bytes, at);
+      if (i !== index.arrayField) at = writeSortKey(fields[i]!, bytes, at);
       else {
         const from = elements.starts[element]!;
         for (let k = from, to = from + elements.lengths[element]!; k < to; k++) bytes[at++] = elements.bytes[k]!;

@@ -27,6 +27,8 @@ const MIN_GARBAGE_BYTES = 64 << 10;
 const FIRST_BYTES = 1 << 10;
 /** A page that outgrows its first buffer gets room for `limit` items at once, but no more than this. */
 const MAX_EXPECTED_BYTES = 64 << 10;
+/** Longer fields count towards the size of a page. Otherwise they could take many times its memory. */
+const MAX_UNCOUNTED_FIELDS_BYTES = 1 << 10;
 const COMMA = 0x2c;
 
 export class BestItems {
@@ -36,7 +38,7 @@ export class BestItems {
   readonly #entries = new ByteWriter(FIRST_BYTES);
   /** Where the lengths of each entry begin, best first. */
   #offsets = new Int32Array(16);
-  /** The items as JSON, each with a comma. */
+  /** The items as JSON, each with a comma, and their long fields. */
   #pageBytes = 0;
   #garbageBytes = 0;
   /** Items from this rank on are rejected, even if the page has room. */
@@ -190,7 +192,7 @@ export class BestItems {
     if (index < this.count) this.#offsets.copyWithin(index + 1, index, this.count);
     this.#offsets[index] = offset;
     this.count++;
-    this.#pageBytes += itemBytes + 1;
+    this.#pageBytes += pageBytesAt(entries, offset);
     this.#bound = null;
     while (this.#pageBytes > MAX_QUERY_PAGE_BYTES && this.count > 1) {
       this.#ceiling = RankView.of(this.lastRank);
@@ -218,7 +220,7 @@ export class BestItems {
   #dropLast(): void {
     const entries = this.#entries.room(0);
     const offset = this.#offsets[--this.count]!;
-    this.#pageBytes -= itemBytesAt(entries, offset) + 1;
+    this.#pageBytes -= pageBytesAt(entries, offset);
     this.#garbageBytes += SLOT_BYTES + sizeAt(entries, offset);
     writeUint32(entries, offset - SLOT_BYTES, DROPPED);
   }
@@ -274,6 +276,11 @@ function showRank(view: RankView, entries: Uint8Array, offset: number): RankView
 
 function itemBytesAt(entries: Uint8Array, offset: number): number {
   return readUint32(entries, offset + 4);
+}
+
+function pageBytesAt(entries: Uint8Array, offset: number): number {
+  const fieldsBytes = readUint32(entries, offset) & 0xffff;
+  return itemBytesAt(entries, offset) + 1 + (fieldsBytes > MAX_UNCOUNTED_FIELDS_BYTES ? fieldsBytes : 0);
 }
 
 /** The size of an entry without its slot. */

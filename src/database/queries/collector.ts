@@ -4,16 +4,25 @@
 import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
 import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.js';
-import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../../encoding/json/filter/order-key.js';
+import {
+  invert,
+  isCut,
+  MAX_ORDER_KEY_BYTES,
+  MIN_CUT_KEY_BYTES,
+  uncutKey,
+  writeSortKey,
+} from '../../encoding/json/filter/order-key.js';
 import { PathReader } from '../../encoding/json/filter/path-reader.js';
 import type { PathValues } from '../../encoding/json/filter/path-values.js';
+import { ambiguitiesOf } from '../../encoding/json/filter/position-warnings.js';
 import { Accumulator } from '../../encoding/json/query/accumulator.js';
+import { ArrayGuard } from '../../encoding/json/query/array-guard.js';
 import { Projection } from '../../encoding/json/query/projection.js';
 import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { BestItems } from './best-items.js';
 import type { Plan, Sink } from './plan.js';
-import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
+import { keyDirectionOf, MAX_RANKED_BYTES, RankView, type Order, type Rank } from './rank.js';
 import { SizeCollector } from './size-collector.js';
 
 /** One page of a request by one plan, as plain data. */
@@ -56,13 +65,14 @@ export async function mergePartial(collector: Collector, partial: Uint8Array, sl
 /** One pass over a value matches the filter, and finds the sort fields. */
 interface Matching {
   readonly matcher: Matcher;
-  readonly sortFields: readonly { readonly values: PathValues; readonly isDescending: boolean }[];
+  readonly guard: ArrayGuard;
+  readonly sortFields: readonly PathValues[];
 }
 
-function matchingOf({ filter }: QueryRequest, order: Order): Matching {
+function matchingOf(request: QueryRequest, order: Order): Matching {
   const reader = new PathReader();
-  const sortFields = order.map(({ path, isDescending }) => ({ values: reader.add(path), isDescending }));
-  return { matcher: new Matcher(filter, reader), sortFields };
+  const sortFields = order.map(({ path }) => reader.add(path));
+  return { matcher: new Matcher(request.filter, reader), guard: new ArrayGuard(request, reader), sortFields };
 }
 
 export class PageCollector implements Collects {
@@ -72,6 +82,8 @@ export class PageCollector implements Collects {
   /** Null until a value must be matched. Index rows often prove all matches of a page. */
   #matching: Matching | null = null;
   readonly #projection: Projection | null;
+  /** Index rows do not show whether a projected path meets an array. */
+  readonly #hasAmbiguousField: boolean;
   readonly #order: Order;
   readonly #keyDirection: 1 | -1;
   readonly #after: RankView | null;
@@ -80,6 +92,7 @@ export class PageCollector implements Collects {
   constructor(request: QueryRequest, order: Order, after: Rank | null, bound: Rank | null) {
     this.#request = request;
     this.#projection = request.fields === undefined ? null : new Projection(request.fields);
+    this.#hasAmbiguousField = request.fields?.some((path) => ambiguitiesOf(path, [], true).length > 0) ?? false;
     this.#order = order;
     this.#keyDirection = keyDirectionOf(order);
     this.#after = after === null ? null : RankView.of(after);
@@ -112,15 +125,14 @@ export class PageCollector implements Collects {
     // In the order of keys, the rank is known without a look at the value.
     if (this.#order.length === 0 && !items.admits(rank)) return false;
     this.examined++;
-    const { matcher, sortFields } = (this.#matching ??= matchingOf(this.#request, this.#order));
-    if (!matches(matcher, item)) return true;
-    let length = 0;
-    for (const { values, isDescending } of sortFields) length = writeSortKey(values, isDescending, rank.fields, length);
-    rank.fieldsLength = length;
-    return this.#keep(item, rank);
+    const { matcher, guard, sortFields } = (this.#matching ??= matchingOf(this.#request, this.#order));
+    const isMatch = matches(matcher, item);
+    guard.check();
+    return !isMatch || (this.#writeFields(sortFields) && this.#keep(item, rank));
   }
 
   offerMatch(item: ItemView, rank: RankView): boolean {
+    if (this.#hasAmbiguousField) return this.offer(item);
     if (this.#order.length === 0 && !this.items.admits(rank)) return false;
     this.examined++;
     return this.#keep(item, rank);
@@ -132,6 +144,30 @@ export class PageCollector implements Collects {
 
   merge(partial: Uint8Array, at: number): number {
     return this.items.merge(partial, at);
+  }
+
+  /** Completes the rank of the value that was matched last. Returns false if the page certainly does not admit it. */
+  #writeFields(sortFields: readonly PathValues[]): boolean {
+    const rank = this.#rank;
+    rank.fieldsLength = 0;
+    for (let i = 0; i < sortFields.length; i++) {
+      const { isDescending, isExact } = this.#order[i]!;
+      const values = sortFields[i]!;
+      const start = rank.fieldsLength;
+      const end = (rank.fieldsLength = writeSortKey(values, rank.fields, start));
+      const needsUncutKey = end - start > MIN_CUT_KEY_BYTES && isExact === true && isCut(rank.fields, start);
+      if (isDescending) invert(rank.fields, start, end);
+      if (!needsUncutKey) continue;
+      // The cut key excludes most values, which saves copying them.
+      if (end <= MAX_RANKED_BYTES && !this.items.admits(rank)) return false;
+      const key = uncutKey(values.bytes, values.start(0), values.end(0));
+      if (isDescending) invert(key, 0, key.length);
+      rank.fieldsLength += key.length;
+      const room = rank.fieldsLength + sortFields.length * MAX_ORDER_KEY_BYTES;
+      rank.fields = Buffer.concat([rank.fields.subarray(0, end), key], room);
+    }
+    if (rank.fieldsLength > MAX_RANKED_BYTES) rank.truncate();
+    return true;
   }
 
   #keep(item: ItemView, rank: RankView): boolean {
@@ -150,11 +186,13 @@ export class GroupCollector implements Collects {
   readonly room = Infinity;
   readonly #groups: Accumulator;
   readonly #matcher: Matcher;
+  readonly #guard: ArrayGuard;
 
   constructor(request: AggregateRequest) {
     const reader = new PathReader();
     this.#groups = new Accumulator(request, reader);
     this.#matcher = new Matcher(request.filter, reader);
+    this.#guard = new ArrayGuard(request, reader);
   }
 
   get count(): number {
@@ -168,6 +206,7 @@ export class GroupCollector implements Collects {
   offer(item: ItemView): boolean {
     this.examined++;
     if (matches(this.#matcher, item)) this.#groups.add();
+    this.#guard.check();
     return true;
   }
 

@@ -50,7 +50,12 @@ interface Progress {
 }
 
 /** These errors are about the query, so another replica would give them too. */
-const OF_THE_QUERY: ReadonlySet<ErrorCode> = new Set(['query_too_slow', 'too_large', 'index_refused'] as const);
+const OF_THE_QUERY: ReadonlySet<ErrorCode> = new Set([
+  'invalid_query',
+  'query_too_slow',
+  'too_large',
+  'index_refused',
+] as const);
 const START = new Uint8Array(0);
 
 export class PageRead {

@@ -13,15 +13,15 @@
 // version u8, checksum u32 of the cursor and the sort. Clusters below version 17 return bare cursors. A bare cursor
 // needs the same request, because nothing else shows that the cursor is complete and has the same order.
 
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
+import { equalRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { Revision } from '../../base/times.js';
-import { MAX_ORDER_KEY_BYTES } from '../../encoding/json/filter/order-key.js';
+import { ascendingKey, isCut } from '../../encoding/json/filter/order-key.js';
 import { parsePath } from '../../encoding/json/filter/path.js';
 import { MAX_SORT_PATHS, type QueryRequest } from '../../encoding/json/query/request.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import type { Order, Rank } from './rank.js';
+import { MAX_FIELDS_BYTES, type Order, type Rank } from './rank.js';
 
 export interface QueryCursor {
   /** The read timestamp of all pages, or 0 if each page takes its own. */
@@ -70,8 +70,13 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   if (keyLength < 1 || keyLength > MAX_USER_KEY_BYTES) throw notACursor(request);
   const order =
     request.sort.length > 0 ? request.sort : orderOf(token.toString('utf8', ORDER_AT, fieldsAt - 4), request);
-  if (keyAt - fieldsAt > order.length * MAX_ORDER_KEY_BYTES) throw notACursor(request);
+  if (keyAt - fieldsAt > (order.length === 0 ? 0 : MAX_FIELDS_BYTES)) throw notACursor(request);
   const after = { fields: new Uint8Array(token.subarray(fieldsAt, keyAt)), key: new Uint8Array(token.subarray(keyAt)) };
+  if (lacksUncutKey(after, request.sort))
+    throw invalidCursor(
+      request,
+      'an earlier release has sorted the previous page in another order; start at the first page',
+    );
   if (request.usesAfter) {
     if (order.length === request.sort.length) return { revision: 0, order, after };
     throw invalidCursor(request, 'the previous page was not in key order; request the first page with "after": null');
@@ -100,6 +105,18 @@ function verifiedToken(text: string, request: QueryRequest): Buffer {
     request,
     `the ${members} must be the same as for the previous page, and the cursor must be complete`,
   );
+}
+
+/** Earlier releases rank a long value only by its cut key. Continuing after such a rank would repeat or skip items. */
+function lacksUncutKey({ fields }: Rank, sort: Order): boolean {
+  let at = 0;
+  for (const { isDescending } of sort) {
+    const key = ascendingKey(fields, at, isDescending);
+    // An uncut key begins like its cut key, up to the terminator.
+    if (isCut(key)) return !equalRanges(fields, at, fields, at + key.length, key.length - 1);
+    at += key.length;
+  }
+  return false;
 }
 
 function signedPath({ path, isDescending }: Order[number]): string {

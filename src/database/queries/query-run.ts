@@ -6,10 +6,6 @@ import type { Principal } from '../../base/principal.js';
 import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
-import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
-import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
-import { timeWarning } from '../../encoding/json/filter/time-warnings.js';
-import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import { DiskError } from '../../ports/disk.js';
@@ -177,11 +173,7 @@ export class QueryRun implements RunningQuery {
     const unreadable = new Set<string>();
     const planning = (this.#planning = this.#planningAt(timestamp, unreadable));
     this.check();
-    if (request.explain) {
-      const { warnings: ofIndexes = [], ...explanation } = await this.#explain(planning, timestamp);
-      const warnings = [...(this.#warnings() ?? []), ...ofIndexes];
-      return Buffer.from(JSON.stringify({ ...explanation, ...(warnings.length > 0 && { warnings }) }));
-    }
+    if (request.explain) return Buffer.from(JSON.stringify(await this.#explain(planning, timestamp)));
     for (;;) {
       const plan = await planner.choose(planning);
       try {
@@ -242,7 +234,7 @@ export class QueryRun implements RunningQuery {
     const isHidden = plan.isTentative === true && this.#client.isAdmin?.() === false;
     const json = isHidden ? { ...planJsonOf(plan, this.#request), examined: collector.count } : page.json;
     if (collector instanceof GroupCollector) {
-      return collector.json('{"groups":[', endOf(revision, null, json, this.#warnings()), this.slice);
+      return collector.json('{"groups":[', endOf(revision, null, json), this.slice);
     }
     return this.#pageJson(collector.items, plan.order, revision, json);
   }
@@ -274,22 +266,7 @@ export class QueryRun implements RunningQuery {
   }
 
   #pageJson(items: BestItems, order: Order, revision: Revision, plan: PlanJson): Uint8Array {
-    return items.json(
-      '{"items":[',
-      endOf(revision, this.#cursorBehind(items, order, revision), plan, this.#warnings()),
-    );
-  }
-
-  /** Only the first page has warnings. */
-  #warnings(): string[] | undefined {
-    if (this.#cursor !== null) return undefined;
-    const request = this.#request;
-    const warnings = positionWarnings(pathsOfRequest(request), request.kind === 'aggregate' ? [] : request.fields);
-    const wildcard = wildcardWarning(pathsOfFilter(request.filter));
-    if (wildcard !== null) warnings.push(wildcard);
-    const time = timeWarning(request.filter);
-    if (time !== null) warnings.push(time);
-    return warnings.length === 0 ? undefined : warnings;
+    return items.json('{"items":[', endOf(revision, this.#cursorBehind(items, order, revision), plan));
   }
 
   /** A full page always has a cursor, because finding out whether an item follows might mean reading all keys. */
@@ -310,8 +287,7 @@ function tooSlow(timeoutMs: number, suggestedIndex: IndexDefinitionJson | null):
 }
 
 /** The rest of an answer behind its last item or group. */
-function endOf(revision: Revision, cursor: string | null, plan: PlanJson, warnings: string[] | undefined): string {
+function endOf(revision: Revision, cursor: string | null, plan: PlanJson): string {
   const cursorMember = cursor === null ? '' : `,"cursor":"${cursor}"`;
-  const warningsMember = warnings === undefined ? '' : `,"warnings":${JSON.stringify(warnings)}`;
-  return `],"revision":${revision}${cursorMember},"plan":${JSON.stringify(plan)}${warningsMember}}`;
+  return `],"revision":${revision}${cursorMember},"plan":${JSON.stringify(plan)}}`;
 }

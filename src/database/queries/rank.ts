@@ -1,12 +1,21 @@
-import { compareRanges, copyBytes, NO_BYTES } from '../../base/bytes.js';
+import { compareRanges, copyBytes, equalRanges, NO_BYTES, writeUint32 } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { xxHash32 } from '../../base/hash.js';
 import type { SortPath } from '../../encoding/json/query/request.js';
+
+/** A cursor carries a rank, so longer fields are truncated, and end with a hash of all their bytes. */
+export const MAX_RANKED_BYTES = 4096;
+export const MAX_FIELDS_BYTES = MAX_RANKED_BYTES + 4;
 
 /** The order of a query's items. Keys break ties, in the direction of the last path. */
 export type Order = readonly SortPath[];
 
 /** The position of an item in an order. Different keys have different ranks. */
 export interface Rank {
-  /** The sort keys of the order's paths, joined (encoding/json/filter/order-key.ts). */
+  /**
+   * The sort keys of the order's paths, joined (encoding/json/filter/order-key.ts). In an exact order, a cut key is
+   * followed by the uncut key of its value.
+   */
   readonly fields: Uint8Array;
   readonly key: Uint8Array;
 }
@@ -29,8 +38,15 @@ export class RankView {
     return view;
   }
 
-  /** Negative if this rank comes first. */
+  /** The fields must start at offset 0. */
+  truncate(): void {
+    writeUint32(this.fields, MAX_RANKED_BYTES, xxHash32(this.fields, 0, this.fieldsLength));
+    this.fieldsLength = MAX_FIELDS_BYTES;
+  }
+
+  /** Negative if this rank comes first. Throws `too_large` if the ranks differ only in their truncated parts. */
   compare(other: RankView, keyDirection: 1 | -1): number {
+    if (this.fieldsLength > MAX_RANKED_BYTES && other.fieldsLength > MAX_RANKED_BYTES) this.#mustBeComparable(other);
     return (
       compareRanges(
         this.fields,
@@ -49,6 +65,18 @@ export class RankView {
       fields: copyBytes(this.fields, this.fieldsStart, this.fieldsLength),
       key: copyBytes(this.key, this.keyStart, this.keyLength),
     };
+  }
+
+  #mustBeComparable(other: RankView): void {
+    const agree = (length: number): boolean =>
+      equalRanges(this.fields, this.fieldsStart, other.fields, other.fieldsStart, length);
+    if (!agree(MAX_RANKED_BYTES) || agree(MAX_FIELDS_BYTES)) return;
+    const keys = [this, other].map((rank) => JSON.stringify(Buffer.from(rank.copy().key).toString())).join(' and ');
+    const remedy = 'Sort by a shorter member, or use cairn sql';
+    throw new CairnError(
+      'too_large',
+      `the keys ${keys} cannot be sorted: their values differ only after several KiB. ${remedy}`,
+    );
   }
 }
 

@@ -16,6 +16,8 @@ import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
 import { withCatalogFence, type CatalogFence } from './catalog-fence.js';
 import { ChangeLog } from './change-log.js';
+import { invalidSchema } from '../../encoding/json/schema/compile.js';
+import { foreignSyntaxOfSchema } from '../../encoding/json/schema/foreign-syntax.js';
 import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
 import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
@@ -99,12 +101,13 @@ export class Schemas {
 
   /**
    * Sets the schema of a prefix. `schema` is JSON text. Resolves when all partitions enforce it, or
-   * some can't be reached. Rejects with `invalid_schema`.
+   * some can't be reached. Rejects with `invalid_schema`. `isRestored` is true for a schema from a backup.
    */
   async set(
     wanted: Omit<PrefixSchema, 'version'>,
     fence: CatalogFence | null = null,
     caller: LogFields = {},
+    isRestored = false,
   ): Promise<SchemaInEffect> {
     const { setting, features, logger } = this.#options;
     setting.refuseOnMirror();
@@ -115,6 +118,7 @@ export class Schemas {
     }
     const { schema, unchecked } = await this.#compile(wanted.schema);
     const stored = { ...wanted, schema };
+    if (!isRestored) await this.#refuseForeignSyntax(stored);
     const log = new ChangeLog(logger, caller);
     let inEffect!: PrefixSchema;
     const { epoch = 0 } = await withCatalogFence(fence, wanted.prefix, (check) =>
@@ -180,12 +184,22 @@ export class Schemas {
     return this.#options.executor.run('compileSchema', { schema }, 'background');
   }
 
+  /** A stored schema is exempt, because an application sets it again at each start, and its mode may change. */
+  async #refuseForeignSyntax(wanted: Omit<PrefixSchema, 'version'>): Promise<void> {
+    const violation = foreignSyntaxOfSchema(wanted.schema);
+    if (violation === null) return;
+    const stored = schemaOf(await this.latest(), wanted.prefix);
+    const isKept = stored !== undefined && (isOutdated(wanted, stored) || isSameSchema(stored.schema, wanted.schema));
+    if (!isKept) throw invalidSchema([violation]);
+  }
+
   /**
    * Prepares a dry run, which finds the stored values that would not fit. Rejects with
    * `invalid_schema`.
    */
   async trial(wanted: Omit<PrefixSchema, 'version'>): Promise<Trial> {
     const { schema, unchecked } = await this.#compile(wanted.schema);
+    await this.#refuseForeignSyntax({ ...wanted, schema });
     const others = (await this.list()).filter(({ prefix }) => prefix !== wanted.prefix);
     const rules = prefixRulesOf([...others, { ...wanted, schema, version: 0 }]);
     const rule = rules.find(({ source }) => source.prefix === wanted.prefix)!;

@@ -23,16 +23,19 @@ export class WatchFilters {
     this.#filterJobs = new FilterJobs(clock);
   }
 
-  /** Throws `invalid_query`, `too_large` or `overloaded`. The caller calls `leave` on the result. */
-  join(text: string, withPrevious: boolean): WatchFilter {
-    const name = `${withPrevious} ${text}`;
-    const filter = this.#filters.get(name) ?? this.#add(name, text, withPrevious);
+  /**
+   * Throws `invalid_query`, `too_large` or `overloaded`. The caller calls `leave` on the result. `isAccepted` is that of
+   * `parseFilterText`.
+   */
+  join(text: string, withPrevious: boolean, isAccepted = false): WatchFilter {
+    const name = `${withPrevious} ${isAccepted} ${text}`;
+    const filter = this.#filters.get(name) ?? this.#add(name, text, withPrevious, isAccepted);
     filter.watches++;
     return filter;
   }
 
-  #add(name: string, text: string, withPrevious: boolean): WatchFilter {
-    const matcher = new Matcher(parseFilterText(text));
+  #add(name: string, text: string, withPrevious: boolean, isAccepted: boolean): WatchFilter {
+    const matcher = new Matcher(parseFilterText(text, isAccepted));
     const size = text.length + matcher.instructions;
     if (this.#size + size > MAX_FILTERS_SIZE) {
       const problem = `the filters of all watches on this node are limited to ${MAX_FILTERS_SIZE} characters`;

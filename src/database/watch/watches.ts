@@ -227,7 +227,9 @@ export class Watches implements WatchHost {
       throw new CairnError('overloaded', `this node has reached its limit of ${MAX_WATCHES} watches; use another node`);
     const own = disjoint(ranges);
     if (own.length === 0) throw invalidRequest('the range to watch is empty; its end must be after its start');
-    const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious);
+    // The filter of a consumer was checked when it was stored.
+    const isAccepted = options.consumer !== undefined;
+    const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious, isAccepted);
     let topic: Topic | null = null;
     let state: StateScan | null = null;
     try {

@@ -136,6 +136,7 @@ export class FeedEdits {
       const missing = prefix === undefined ? 'prefix (an empty prefix selects all keys)' : 'sink';
       throw invalidRequest(`the new feed "${name}" needs a ${missing}`);
     }
+    if (filter !== null) parseFilterText(filter);
     const refusal = by && prefixRefusal(by, { prefix });
     if (refusal !== null) throw refusal;
     const { spec: sink, newSecret: secret } = this.#parseSink(request.sink, null);
@@ -179,7 +180,10 @@ export class FeedEdits {
     const { name, sink } = feed;
     if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
     if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
-    if (feed.filter !== null && pathsOfFilter(parseFilterText(feed.filter)).some(({ text }) => isJsonPath(text))) {
+    if (
+      feed.filter !== null &&
+      pathsOfFilter(parseFilterText(feed.filter, true)).some(({ text }) => isJsonPath(text))
+    ) {
       requireFeature(features, 'array-positions', 'a filter by array positions');
     }
     withinLimits(definitions.current, name, feed);
@@ -285,7 +289,8 @@ function checkRequest(name: string, request: FeedRequest): void {
   }
   if (prev === true && keysOnly === true) throw invalidRequest('the options prev and keysOnly cannot be combined');
   checkStart(request);
-  if (filter !== undefined) void new Matcher(parseFilterText(filter));
+  // An update may repeat the stored filter, so only the creation of a feed checks it fully.
+  if (filter !== undefined) void new Matcher(parseFilterText(filter, true));
 }
 
 function checkStart({ since, initial }: FeedStart): void {

@@ -1,6 +1,8 @@
 import type { Identity } from '../../database/access/identity.js';
+import { errorOrThrow } from '../../base/errors.js';
 import type { FeedJson } from '../../base/feed-json.js';
 import type { Revision } from '../../base/times.js';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.js';
 import type { Feed } from './definition.js';
 import type { FeedsResponse } from './requests.js';
@@ -52,7 +54,7 @@ export function feedStatusOf(
     ...(halt === null && report?.failedBatch && { failedBatch: report.failedBatch }),
     run,
     prefix,
-    ...(filter !== null && { filter }),
+    ...(filter !== null && { filter, ...warningOf(filter) }),
     sink: showSink(feed.sink),
     prev,
     keysOnly,
@@ -60,6 +62,16 @@ export function feedStatusOf(
     user: feedUserOf(feed),
     node: owner?.node ?? null,
   };
+}
+
+/** A stored filter keeps its meaning, even if a new feed could not have it. */
+function warningOf(filter: string): Pick<FeedJson, 'warning'> {
+  try {
+    parseFilterText(filter);
+    return {};
+  } catch (error) {
+    return { warning: `${errorOrThrow(error).message}. To correct the filter, create the feed again` };
+  }
 }
 
 /** Hides the keys of a failed batch from a user who has the right `feeds`, but may not read the feed's prefix. */

@@ -22,7 +22,7 @@ const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 
 const CURSOR: QueryCursor = {
   revision: 7,
-  order: requestWith({ sort: ['-a.b', '/-é', ''] }).sort,
+  order: requestWith({ sort: ['-a.b', '/-é', ''] }).sort.map(({ path, isDescending }) => ({ path, isDescending })),
   after: { fields: bytesOf('fields'), key: bytesOf('order:1') },
 };
 

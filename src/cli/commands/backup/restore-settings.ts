@@ -6,6 +6,7 @@ import type { SchemaEntry } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import type { IndexDefinition } from '../../../database/commands/index-rows.js';
 import { parseIndexDefinition, withDefinition } from '../../../database/index-catalog/index-definitions.js';
+import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
 import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { ConflictError, MirrorError } from '../../../client/errors.js';
 import {
@@ -125,7 +126,12 @@ export async function setSchema(
   { prefix, mode, schema }: PastSettings['schemas'][number],
   options: SettingsOptions,
 ): Promise<void> {
-  await callHttpPort(options, calls.setSchema(prefix, schema, mode));
+  const call = calls.setSchema(prefix, schema, mode);
+  await callHttpPort(options, call).catch((error: unknown) => {
+    // Only a node that refuses such patterns in a new schema knows the parameter.
+    if (foreignSyntaxOfSchema(schema) === null) throw error;
+    return callHttpPort(options, { ...call, path: `${call.path}&restored=true` });
+  });
 }
 
 /** Rejects before anything is written if users can't be created. */

@@ -4,7 +4,7 @@ import { ConflictError, PatchError, withNameOf } from '../../../client/errors.js
 import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, RawEntry, TxnRequest } from '../../../client/index.js';
 import { jsonPathTo, parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
-import { positionWarnings } from '../../../encoding/json/filter/position-warnings.js';
+import { positionWarning } from '../../../encoding/json/filter/position-warnings.js';
 import { findValue } from '../../../encoding/json/find.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { parsePointer, pointerTo } from '../../../encoding/json/pointer.js';
@@ -70,8 +70,8 @@ function amountOf(text: string): number {
 
 function stepsOf(text: string): readonly PathStep[] {
   const path = asUsage(() => parsePath(text, '--path'));
-  const [ambiguity] = positionWarnings([path]);
-  if (ambiguity !== undefined) throw new UsageError(ambiguity);
+  const ambiguity = positionWarning([path]);
+  if (ambiguity !== null) throw new UsageError(ambiguity);
   return path.steps;
 }
 

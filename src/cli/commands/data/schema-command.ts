@@ -7,7 +7,7 @@ import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { readJson } from '../../input/input.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { cell, say, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { cell, printable, say, warn, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { schemaTypes, typeName, type Json } from './schema-types.js';
 
 type Options = OutputOptions & HttpPort;
@@ -100,6 +100,7 @@ function sayPending(terminal: Terminal, pending: readonly number[] | undefined):
 
 async function list(terminal: Terminal, options: Options): Promise<void> {
   const { json, text } = await fetchAnswer(httpPort(options), calls.listSchemas);
+  for (const each of json.items) warnOfPatterns(terminal, each);
   // The text keeps every digit of the schemas.
   if (options.output === 'json') return write(terminal, `${text}\n`);
   const { items } = json;
@@ -121,8 +122,13 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
 
 /** Prints the schema alone, so that the output can be edited and set again. */
 async function get(terminal: Terminal, prefix: string, options: Options): Promise<void> {
-  const { schema } = await entry(prefix, options);
-  await write(terminal, `${JSON.stringify(schema, null, options.output === 'table' ? 2 : 0)}\n`);
+  const stored = await entry(prefix, options);
+  warnOfPatterns(terminal, stored);
+  await write(terminal, `${JSON.stringify(stored.schema, null, options.output === 'table' ? 2 : 0)}\n`);
+}
+
+function warnOfPatterns(terminal: Terminal, { prefix, warning }: SchemaEntry): void {
+  if (warning !== undefined) warn(terminal, printable(`the schema of ${JSON.stringify(prefix)}: ${warning}`));
 }
 
 function entry(prefix: string, options: Options): Promise<SchemaEntry> {

@@ -37,6 +37,7 @@ export async function printList(terminal: Terminal, output: OutputFormat, list: 
   await write(terminal, output === 'raw' ? tabbed(rows) : table(HEADER, rows));
   // A cell of the table would cut an error short.
   for (const feed of items) if (feed.error !== undefined) warn(terminal, troubleText(feed));
+  for (const { name, warning } of items) if (warning) warn(terminal, printable(`the feed ${name}: ${warning}`));
   if (allowed.length === 0) say(terminal, 'this node allows no sinks: start the nodes with --feed-allow');
 }
 
@@ -48,6 +49,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     name,
     state,
     error,
+    warning: answer.json.warning,
     'failed batch': failedBatch && batchText(failedBatch),
     'failed keys': failedBatch && batchKeysText(failedBatch),
     checkpoint: revision === 0 ? 'none until the initial values are delivered' : `${revision} (${timeOf(revision)})`,

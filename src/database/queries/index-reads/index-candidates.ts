@@ -302,8 +302,10 @@ export class IndexCandidates implements Candidates {
     item.keyLength = key.length;
     if (item.contentType !== '' || !this.#countsAt(row, item)) return;
     const { sink } = this.#read;
-    if (!this.#rowsProve || !this.#readsRegularRows()) sink.offer(item);
-    else sink.offerMatch(item, rankOf(this.#path!, row.key, row.keyStart, row.keyStart + row.keyLength));
+    const isProven = this.#rowsProve && this.#readsRegularRows();
+    const rank = isProven ? rankOf(this.#path!, row.key, row.keyStart, row.keyStart + row.keyLength) : null;
+    if (rank === null) sink.offer(item);
+    else sink.offerMatch(item, rank);
   }
 
   /** Whether this is the first of the value's own rows that the access path admits. */

@@ -1,12 +1,12 @@
 // A page of a query needs only the items between two *ranks* (positions in the sort order): its cursor, and the last
 // item once the page is full. An index scan needs row keys as its bounds. This file converts a rank to such a row key,
-// an *edge*. If the index covers only a part of the sort order, some rows tie with the rank. The scan always includes
-// these rows, because only their values determine their order.
+// an *edge*. If the index covers only a part of the sort order, or only the beginning of a long value, some rows tie with
+// the rank. The scan always includes these rows, because only their values determine their order.
 
 import { compareBytes } from '../../../base/bytes.js';
 import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { MAX_INDEXED_KEY_BYTES } from '../../commands/index-rows.js';
-import { MAX_ORDER_KEY_BYTES, orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
+import { ascendingKey, isCut } from '../../../encoding/json/filter/order-key.js';
 import { joined, withKey, type AccessPath, type RowRange } from '../planner/access-path.js';
 import { behind } from '../planner/allowed-keys.js';
 import { keyDirectionOf, type Rank } from '../rank.js';
@@ -65,7 +65,7 @@ function zoneOf(
   };
   passConstants();
   let at = 0;
-  for (const [i, { isDescending }] of order.entries()) {
+  for (const [i, { isDescending, isExact }] of order.entries()) {
     const field = orderFields[i]!;
     const key = ascendingKey(rank.fields, at, isDescending);
     const constant = constants[field] ?? null;
@@ -78,6 +78,7 @@ function zoneOf(
       next++;
       passConstants();
     } else return zoneUnder(joined(parts), 'unknown');
+    if (isExact === true && isCut(key)) return zoneUnder(joined(parts), 'unknown');
   }
   if (next < constants.length || keyDirectionOf(order) < 0 !== isBackward) return zoneUnder(joined(parts), 'unknown');
   const row = withKey(joined(parts), rank.key);
@@ -87,12 +88,4 @@ function zoneOf(
 
 function zoneUnder(stem: Uint8Array, side: Zone['side']): Zone {
   return { start: stem, end: behind(stem), side };
-}
-
-/** Returns the order key at offset `at`. A cursor comes from a client, so the key may be truncated or missing. */
-function ascendingKey(fields: Uint8Array, at: number, isDescending: boolean): Uint8Array {
-  const bytes = new Uint8Array(Math.min(fields.length - at, MAX_ORDER_KEY_BYTES));
-  for (let i = 0; i < bytes.length; i++) bytes[i] = isDescending ? fields[at + i]! ^ 0xff : fields[at + i]!;
-  const end = orderKeyEnd(bytes, 0);
-  return end >= bytes.length ? bytes : bytes.slice(0, end);
 }

@@ -3,7 +3,13 @@
 // rank is in that row. This holds only for a row that is known to be the value's own (rule rows-are-hints).
 
 import { conjuncts, operandText, type FilterNode, type Operand } from '../../../encoding/json/filter/filter.js';
-import { MAX_ORDER_KEY_BYTES, MAX_ORDERED_LENGTH, orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
+import {
+  MAX_ORDER_KEY_BYTES,
+  MAX_ORDERED_LENGTH,
+  MIN_CUT_KEY_BYTES,
+  isCut,
+  orderKeyEnd,
+} from '../../../encoding/json/filter/order-key.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
 import type { AccessPath } from '../planner/access-path.js';
 import { RankView } from '../rank.js';
@@ -24,13 +30,16 @@ export function rowsProve(
   return conjuncts(filter).every((condition) => isDecidedBy(index.paths, condition));
 }
 
-/** The rank of the value whose regular row is `row[start .. end)`. It is valid until the next call. */
+/**
+ * The rank of the value whose regular row is `row[start .. end)`. It is valid until the next call. Null if the rank
+ * needs more of a long value than the row has.
+ */
 export function rankOf(
   { index, order, orderFields }: AccessPath,
   row: Uint8Array,
   start: number,
   end: number,
-): RankView {
+): RankView | null {
   let at = start + index.regularStart.length;
   for (let field = 0; field < index.paths.length; field++) {
     fieldStarts[field] = at;
@@ -43,6 +52,8 @@ export function rankOf(
   let length = 0;
   for (let i = 0; i < order.length; i++) {
     const field = orderFields[i]!;
+    const isLong = fieldStarts[field + 1]! - fieldStarts[field]! > MIN_CUT_KEY_BYTES;
+    if (isLong && order[i]!.isExact === true && isCut(row, fieldStarts[field])) return null;
     const inversion = order[i]!.isDescending ? 0xff : 0;
     for (let from = fieldStarts[field]!, to = fieldStarts[field + 1]!; from < to; from++)
       fields[length++] = row[from]! ^ inversion;

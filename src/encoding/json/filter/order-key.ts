@@ -11,6 +11,8 @@ import { Rank, rankAt } from './values.js';
 
 /** How many bytes of a string, or digits of a number, a key holds. */
 export const MAX_ORDERED_LENGTH = 256;
+/** No cut key is shorter. Testing this first saves a call of `isCut` for most values. */
+export const MIN_CUT_KEY_BYTES = MAX_ORDERED_LENGTH / 2;
 /** The buffer space that writing one key may need. */
 export const MAX_ORDER_KEY_BYTES = MAX_ORDERED_LENGTH + 2;
 
@@ -47,23 +49,40 @@ const CHARACTERS = new Uint8Array(MAX_ORDERED_LENGTH + 3);
 /** Writes the key of the value at a span to `out`, and returns the offset after it. */
 export function writeOrderKey(bytes: Uint8Array, start: number, end: number, out: Uint8Array, at: number): number {
   const rank = rankAt(bytes, start);
-  if (rank === Rank.string) return writeString(bytes, start, end, out, at);
-  if (rank === Rank.number) return writeNumber(NUMBER.read(bytes, start, end), out, at);
+  if (rank === Rank.string) {
+    const length = unescapeInto(bytes, start + 1, end - 1, CHARACTERS, MAX_ORDERED_LENGTH);
+    return writeString(CHARACTERS, Math.min(length, MAX_ORDERED_LENGTH), out, at);
+  }
+  if (rank === Rank.number) return writeNumber(NUMBER.read(bytes, start, end), MAX_ORDERED_LENGTH, out, at);
   out[at] = rank === Rank.null ? NULL : rank === Rank.false ? FALSE : rank === Rank.true ? TRUE : CONTAINER;
   return at + 1;
 }
 
 /**
- * Writes the key by which a path sorts. A missing value sorts as null. A path that meets an array,
+ * Writes the ascending key by which a path sorts. A missing value sorts as null. A path that meets an array,
  * on its way or at its end, sorts as that array.
  */
-export function writeSortKey(values: PathValues, isDescending: boolean, out: Uint8Array, at: number): number {
-  let end = at + 1;
-  if (values.hasArray) out[at] = CONTAINER;
-  else if (values.count === 0) out[at] = NULL;
-  else end = writeOrderKey(values.bytes, values.start(0), values.end(0), out, at);
-  if (isDescending) invert(out, at, end);
-  return end;
+export function writeSortKey(values: PathValues, out: Uint8Array, at: number): number {
+  if (!values.hasArray && values.count > 0) return writeOrderKey(values.bytes, values.start(0), values.end(0), out, at);
+  out[at] = values.hasArray ? CONTAINER : NULL;
+  return at + 1;
+}
+
+/** The key of a string or number with all its bytes or digits. It orders the values that share a cut key. */
+export function uncutKey(bytes: Uint8Array, start: number, end: number): Uint8Array {
+  const key = Buffer.allocUnsafe(end - start + WIDE_BYTES);
+  const keyEnd =
+    rankAt(bytes, start) === Rank.string
+      ? writeString(key.subarray(1), unescapeInto(bytes, start + 1, end - 1, key.subarray(1), Infinity), key, 0)
+      : writeNumber(NUMBER.read(bytes, start, end), Infinity, key, 0);
+  return key.subarray(0, keyEnd);
+}
+
+/** Returns the key at offset `at` as an ascending key. A cursor comes from a client, so it may be truncated or missing. */
+export function ascendingKey(keys: Uint8Array, at: number, isDescending: boolean): Uint8Array {
+  const bytes = copyBytes(keys, at, Math.min(keys.length - at, MAX_ORDER_KEY_BYTES));
+  if (isDescending) invert(bytes, 0, bytes.length);
+  return bytes.subarray(0, orderKeyEnd(bytes, 0));
 }
 
 export function operandKey(operand: Operand): Uint8Array {
@@ -99,19 +118,18 @@ function digitsStart(key: Uint8Array, at: number): number {
 }
 
 /** UTF-8 has no byte 0xff, so adding 1 to each byte frees 0 for the end. */
-function writeString(bytes: Uint8Array, start: number, end: number, out: Uint8Array, at: number): number {
-  const length = Math.min(unescapeInto(bytes, start + 1, end - 1, CHARACTERS, MAX_ORDERED_LENGTH), MAX_ORDERED_LENGTH);
+function writeString(characters: Uint8Array, length: number, out: Uint8Array, at: number): number {
   out[at] = STRING;
-  for (let i = 0; i < length; i++) out[at + 1 + i] = CHARACTERS[i]! + 1;
+  for (let i = 0; i < length; i++) out[at + 1 + i] = characters[i]! + 1;
   out[at + 1 + length] = 0;
   return at + length + 2;
 }
 
-function writeNumber(number: NumberParts, out: Uint8Array, at: number): number {
+function writeNumber(number: NumberParts, maxDigits: number, out: Uint8Array, at: number): number {
   out[at] = ZERO + number.sign;
   if (number.sign === 0) return at + 1;
   let end = writeMagnitude(number.magnitude, out, at + 1);
-  const digits = Math.min(number.digits, MAX_ORDERED_LENGTH);
+  const digits = Math.min(number.digits, maxDigits);
   // Each half of a byte is a digit plus 1, and 0 is the end.
   for (let i = 0; i <= digits; i += 2)
     out[end++] = (i < digits ? (number.digit(i) + 1) << 4 : 0) | (i + 1 < digits ? number.digit(i + 1) + 1 : 0);
@@ -130,6 +148,6 @@ function writeMagnitude(magnitude: number, out: Uint8Array, at: number): number 
   return at + 1 + WIDE_BYTES;
 }
 
-function invert(out: Uint8Array, start: number, end: number): void {
+export function invert(out: Uint8Array, start: number, end: number): void {
   for (let at = start; at < end; at++) out[at] = out[at]! ^ 0xff;
 }

@@ -3,10 +3,12 @@ import { validateJson } from '../../codec/json-scan.js';
 import { safeIntegerOf } from '../decimal.js';
 import { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
+import { foreignSyntaxOf } from '../schema/foreign-syntax.js';
 import { allOf, type FilterNode, type Operand } from './filter.js';
 import { isJsonPath, jsonPathTo, parsePath, type Path } from './path.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
 import { compileRegex, MAX_REGEX_INSTRUCTIONS } from './regex.js';
+import { timeOffsetOf } from './time-offset.js';
 
 export const MAX_QUERY_BYTES = 64 * 1024;
 export const MAX_CONDITIONS = 100;
@@ -35,11 +37,14 @@ interface Member {
 
 /** Parses the filter that is at `where` in a request. Throws `invalid_query` and `too_large`. */
 export function parseFilter(text: JsonText, value: number, where: string): FilterNode {
-  return new FilterParser(text).filter(value, where);
+  return new FilterParser(text, false).filter(value, where);
 }
 
-/** Parses a filter that comes alone, as that of a watch does. */
-export function parseFilterText(text: string): FilterNode {
+/**
+ * Parses a filter that comes alone, as that of a watch does. A filter that `isAccepted` already, such as that of a stored
+ * feed, may have patterns and bounds that are refused in a new filter.
+ */
+export function parseFilterText(text: string, isAccepted = false): FilterNode {
   const where = '/filter';
   const bytes = Buffer.from(text);
   if (bytes.length > MAX_QUERY_BYTES)
@@ -49,17 +54,19 @@ export function parseFilterText(text: string): FilterNode {
   } catch (error) {
     throw invalidQuery(where, `${errorOrThrow(error).message}. A filter is JSON, such as {"status":"open"}`);
   }
-  return parseFilter(new JsonText(bytes), 0, where);
+  return new FilterParser(new JsonText(bytes), isAccepted).filter(0, where);
 }
 
 class FilterParser {
   readonly #text: JsonText;
+  readonly #isAccepted: boolean;
   #conditions = 0;
   #pathBytes = 0;
   #instructions = 0;
 
-  constructor(text: JsonText) {
+  constructor(text: JsonText, isAccepted: boolean) {
     this.#text = text;
+    this.#isAccepted = isAccepted;
   }
 
   filter(value: number, where: string): FilterNode {
@@ -111,6 +118,7 @@ class FilterParser {
       case '$lte':
         if (!this.#text.isNumber(value) && !this.#text.isString(value))
           throw this.#unexpected(value, where, 'a number or a string as the end of a range');
+        if (this.#text.isString(value)) this.#refuse(where, timeOffsetOf(this.#text.string(value)));
         return { op: name, path, operand: this.#operand(value, where) };
       case '$in':
         return { op: name, path, operands: this.#operands(value, where) };
@@ -163,6 +171,7 @@ class FilterParser {
   #pattern(value: number, where: string): string {
     if (!this.#text.isString(value)) throw this.#unexpected(value, where, 'a regular expression as a string');
     const pattern = this.#text.string(value);
+    this.#refuse(where, foreignSyntaxOf(pattern));
     this.#instructions += compileRegex(pattern, where).instructions;
     if (this.#instructions > MAX_REGEX_INSTRUCTIONS) {
       const problem =
@@ -228,6 +237,10 @@ class FilterParser {
     const expected =
       `the paths of the filter exceed ${MAX_QUERY_BYTES} bytes, ` + 'counted once for each of their conditions';
     throw queryTooLarge(where, `${expected}. Put fewer conditions on long paths`);
+  }
+
+  #refuse(where: string, problem: string | null): void {
+    if (problem !== null && !this.#isAccepted) throw invalidQuery(where, problem);
   }
 
   #unexpected(value: number, where: string, expected: string, remedy = ''): Error {

@@ -65,7 +65,7 @@ export class PathReader {
   #name = new Uint8Array(4);
 
   /** Each `read` refills the returned object. Equal paths share one object. */
-  add(path: Path): PathValues {
+  add(path: Pick<Path, 'steps'>): PathValues {
     const way: Step[] = [];
     let step = this.#root;
     for (const next of path.steps) {

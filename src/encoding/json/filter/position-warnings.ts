@@ -1,11 +1,9 @@
-// Other stores read `loc.0` or `loc[0]` as an array position. Here both are member names, so such a path silently finds
-// nothing in an array. The path cannot be rejected, because a member may have any name. It gets a warning instead.
-// The same applies to wildcards in a filter, such as `tags[]`.
+// Other stores read `loc.0` or `loc[0]` as an array position, and `tags[]` as all elements. Here these are member names,
+// so such a path finds nothing in an array. A member may have any name, so the path alone proves no mistake. A query
+// fails when it meets such an array (query/array-guard.ts).
 
 import { shortened } from '../pointer.js';
 import { isJsonPath, jsonPathTo, type Path, type PathStep } from './path.js';
-
-export const MAX_WARNINGS = 8;
 
 /** Larger numbers are usually names, such as years and status codes. */
 const SMALL_NUMBER = /^[1-9]?\d$/;
@@ -15,21 +13,31 @@ const BRACKETED_SELECTOR = /\[(?:(?:[-\d\s:,*#]*|last)\]|[?'"])/;
 /** Other stores use these steps for any element, or count from the end of an array. */
 const SELECTOR_STEP = /^(?:\*\*?|\$(?:\[\w*\])?|-\d{0,2})$/;
 
-/**
- * Returns a warning for each distinct path in which a name was probably meant as an array position. `fields` are those
- * of the paths that belong to a projection, which cannot select a position.
- */
-export function positionWarnings(paths: readonly Path[], fields: readonly Path[] = []): string[] {
-  const warnings: string[] = [];
-  for (const path of paths) {
-    const warning = warningOf(path, fields.includes(path));
-    if (warning !== null && !warnings.includes(warning)) warnings.push(warning);
-    if (warnings.length === MAX_WARNINGS) break;
-  }
-  return warnings;
+/** Returns a warning for the first path in which a name was probably meant as an array position. */
+export function positionWarning(paths: readonly Path[]): string | null {
+  return paths.map((path) => warningOf(path, false)).find((warning) => warning !== null) ?? null;
 }
 
-/** Returns a warning for the first path of a filter in which a name was probably meant to select array elements. */
+/** A name that was meant to select array elements, if the steps `array` lead to an array and `member` to nothing. */
+export interface Ambiguity {
+  readonly array: readonly PathStep[];
+  readonly member: readonly PathStep[];
+  readonly warning: string;
+}
+
+/** `outer` leads to the value at which the path begins. The path of a projection `isField`, and cannot have positions. */
+export function ambiguitiesOf(path: Path, outer: readonly PathStep[], isField: boolean): Ambiguity[] {
+  const warning = warningOf(path, isField) ?? wildcardWarning([path]);
+  if (warning === null) return [];
+  return path.steps.flatMap((step, i) => {
+    if (typeof step === 'number' || !(SMALL_NUMBER.test(step) || isSelector(step))) return [];
+    const before = [...outer, ...path.steps.slice(0, i)];
+    const name = SELECTOR_STEP.test(step) ? '' : step.slice(0, Math.max(0, step.indexOf('[')));
+    return { array: name === '' ? before : [...before, name], member: [...before, step], warning };
+  });
+}
+
+/** Returns a warning for the first path in which a name was probably meant to select array elements. */
 export function wildcardWarning(paths: readonly Path[]): string | null {
   const path = paths.find(hasWildcard);
   if (path === undefined) return null;
@@ -75,4 +83,16 @@ function withPositions(step: PathStep): PathStep[] {
   if (brackets === undefined) return [step];
   const positions = brackets.slice(1, -1).split('][').map(Number);
   return name ? [name, ...positions] : positions;
+}
+
+export const MAX_WARNINGS = 8;
+
+export function positionWarnings(paths: readonly Path[], fields: readonly Path[] = []): string[] {
+  const warnings: string[] = [];
+  for (const path of paths) {
+    const warning = warningOf(path, fields.includes(path));
+    if (warning !== null && !warnings.includes(warning)) warnings.push(warning);
+    if (warnings.length === MAX_WARNINGS) break;
+  }
+  return warnings;
 }

@@ -14,6 +14,7 @@ import { GroupTable, type Group } from './group-table.js';
 import { type Measure, writeSized, writeUnsigned } from './partial.js';
 import type { AggregateRequest, GroupOrder } from './request.js';
 import { Results } from './results.js';
+import { SharedArrays } from './shared-arrays.js';
 
 export const MAX_GROUPS = 10_000;
 /** With a `limit`, the response stays small. MAX_GROUPS_BYTES still bounds the memory. */
@@ -27,6 +28,7 @@ const PARTIAL = 'a partial result of an aggregate';
 export class Accumulator {
   readonly #parts: readonly KeyPart[];
   readonly #results: Results;
+  readonly #sharedArrays: SharedArrays;
   readonly #order: GroupOrder;
   readonly #maxGroups: number;
   readonly #key = new ByteWriter(256);
@@ -40,6 +42,7 @@ export class Accumulator {
     this.#maxGroups = limit === undefined ? MAX_GROUPS : MAX_GROUPS_WITH_LIMIT;
     this.#parts = groupBy.map((by) => new KeyPart(by, reader.add(by.path)));
     this.#results = new Results(compute, reader);
+    this.#sharedArrays = new SharedArrays(request, reader);
   }
 
   /** The size of the groups, as it counts towards their limit. */
@@ -52,7 +55,7 @@ export class Accumulator {
     return this.#table.groups.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** Adds the value that the reader has read last. Throws `too_large`. */
+  /** Adds the value that the reader has read last. Throws `too_large` and `invalid_query`. */
   add(): void {
     const key = this.#key;
     key.length = 0;
@@ -146,6 +149,7 @@ export class Accumulator {
    */
   #addToSeveralGroups(): void {
     const choices = this.#parts.map((part) => this.#distinctTexts(part));
+    this.#sharedArrays.check(choices);
     const combinations = choices.reduce((product, texts) => product * texts.length, 1);
     if (combinations > MAX_GROUPS) throw tooManyGroups(`one value whose arrays alone create ${combinations} groups`);
     const measures = this.#results.newMeasures();

@@ -121,7 +121,7 @@ function parseSort(member: Member): SortPath[] {
     const isDescending = text.startsWith('-');
     const path = element.path(isDescending ? text.slice(1) : text);
     if (sort.some((earlier) => earlier.path.canonical === path.canonical)) throw element.wrong('each path once');
-    sort.push({ path, isDescending });
+    sort.push({ path, isDescending, isExact: true });
   }
   return sort;
 }

@@ -26,6 +26,8 @@ export interface Selection {
 export interface SortPath {
   readonly path: Path;
   readonly isDescending: boolean;
+  /** True for a path of `sort`, which compares whole values. An order that the planner chooses compares only order keys. */
+  readonly isExact?: true;
 }
 
 export interface QueryRequest extends Selection {

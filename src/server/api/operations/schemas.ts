@@ -4,6 +4,7 @@ import type { LogFields } from '../../../base/logger.js';
 import type { Identity } from '../../../database/access/identity.js';
 import { validateJson } from '../../../encoding/codec/json-scan.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
+import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import {
   MAX_SCHEMA_PREFIX_BYTES,
@@ -49,8 +50,9 @@ const MAX_LISTED = 100;
 
 const versionNumber = { type: 'integer', minimum: 1 };
 const violation = object({ path: string, message: string });
+const warning = { ...string, description: 'a pattern that would be refused in a new schema' };
 const prefixSchema = object(
-  { prefix: string, version: revision, mode: string, schemaVersion: versionNumber, schema: {} },
+  { prefix: string, version: revision, mode: string, schemaVersion: versionNumber, warning, schema: {} },
   ['prefix', 'version', 'mode', 'schema'],
 );
 const schemaChange = object(
@@ -143,6 +145,13 @@ export const SCHEMAS: Operation<'schemas'> = {
         parameter('dryRun', 'only test the schema: list the stored values that do not fit it, and change nothing', {
           type: 'boolean',
         }),
+        parameter(
+          'restored',
+          'the schema comes from a backup, so it may have patterns that a new schema may not have',
+          {
+            type: 'boolean',
+          },
+        ),
       ],
       requestBody: {
         required: true,
@@ -233,6 +242,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
   const mode = modeOf(query.get('mode'));
   const schemaVersion = schemaVersionOf(query.get('schemaVersion'));
   const isDry = booleanParameter(query, 'dryRun');
+  const isRestored = booleanParameter(query, 'restored');
   const isStream = acceptsNdjson(request.getHeader('accept'));
   const { headers } = target.context;
   if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
@@ -244,7 +254,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
     if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream));
     else
       exchange.failOn(
-        set(schemas, exchange.identity, wanted, null, callerOf(exchange)).then((change) =>
+        set(schemas, exchange.identity, wanted, null, callerOf(exchange), isRestored).then((change) =>
           answerChange(exchange, change),
         ),
       );
@@ -270,10 +280,11 @@ async function set(
   wanted: Omit<PrefixSchema, 'version'>,
   fence: CatalogFence | null,
   caller: LogFields,
+  isRestored = false,
 ): Promise<object> {
   const change = await changeOrConfirm(
     identity,
-    () => schemas.set(wanted, fence, caller),
+    () => schemas.set(wanted, fence, caller, isRestored),
     async () => (maySee(identity, wanted.prefix) ? schemas.findIdentical(wanted) : null),
   );
   const { prefix } = wanted;
@@ -365,7 +376,9 @@ function noSchema(prefix: string, above: PrefixSchema | undefined): CairnError {
 }
 
 function schemaText({ prefix, version, mode, schemaVersion, schema }: PrefixSchema): string {
-  return `${JSON.stringify({ prefix, version, mode, schemaVersion }).slice(0, -1)},"schema":${schema}}`;
+  const foreign = foreignSyntaxOfSchema(schema);
+  const warning = foreign === null ? undefined : `${foreign.path}: ${foreign.message}`;
+  return `${JSON.stringify({ prefix, version, mode, schemaVersion, warning }).slice(0, -1)},"schema":${schema}}`;
 }
 
 function answerJson(exchange: Exchange, status: number, body: string): void {

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parsePath } from '../../../../src/encoding/json/filter/path.js';
-import { MAX_WARNINGS, positionWarnings } from '../../../../src/encoding/json/filter/position-warnings.js';
+import { positionWarning } from '../../../../src/encoding/json/filter/position-warnings.js';
 
-const warningsOf = (...texts: string[]): string[] => positionWarnings(texts.map((text) => parsePath(text, '')));
+const warningsOf = (...texts: string[]): string[] =>
+  texts.flatMap((text) => positionWarning([parsePath(text, '')]) ?? []);
 
 test('only a path that begins with $ has array positions', () => {
   const paths = ['$.a[0]', 'a.0', 'a[0]', 'a.~[0]', '$[1][20]["b.\\"]"].c'].map((text) => parsePath(text, ''));
@@ -30,6 +31,4 @@ test('a name that looks like a position gets a warning, and neither suggested pa
     assert.deepEqual(warningsOf(position, name!), []);
   }
   assert.deepEqual(warningsOf('years.2026', 'codes.404', 'months.01', 'line1', ''), []);
-  assert.equal(warningsOf('a.0', 'a.0').length, 1);
-  assert.equal(warningsOf(...Array.from({ length: 20 }, (_, i) => `a.${i}`)).length, MAX_WARNINGS);
 });

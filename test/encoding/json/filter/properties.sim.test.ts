@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
 import {
+  invert,
   isCut,
+  MAX_ORDERED_LENGTH,
+  uncutKey,
   MAX_ORDER_KEY_BYTES,
   NUMBER_KEYS,
   orderKeyEnd,
@@ -72,8 +75,9 @@ test('one reader finds the values and sort keys of all its paths', () => {
       const { isMissing, hasArray } = found;
       assert.deepEqual({ values, isMissing, hasArray }, modelValues(text, path), `${path} in ${text}`);
       const ascending = keyOf(modelSortValue(text, path));
-      assert.deepEqual(key.subarray(0, writeSortKey(found, false, key, 0)), ascending);
-      const descending = key.subarray(0, writeSortKey(found, true, key, 0));
+      assert.deepEqual(key.subarray(0, writeSortKey(found, key, 0)), ascending);
+      const descending = key.subarray(0, ascending.length);
+      invert(descending, 0, descending.length);
       assert.ok(descending.equals(ascending.map((byte) => 255 - byte)));
     }
   }
@@ -84,12 +88,14 @@ test('order keys and comparisons agree with the model for each pair of values', 
   for (const [i, a] of all.entries()) {
     for (const b of all.slice(i)) {
       const pair = `${a.text} and ${b.text}`;
-      const exact = modelCompare(a.text, b.text, Infinity);
+      const exact = modelCompare(a.text, b.text);
       const order = Buffer.compare(a.key, b.key);
-      assert.ok(order === modelCompare(a.text, b.text), pair);
+      assert.ok(order === modelCompare(a.text, b.text, MAX_ORDERED_LENGTH), pair);
       assert.ok(Math.sign(compareValues(...a.span, ...b.span)) === exact, pair);
       assert.ok(Math.sign(compareValues(...b.span, ...a.span)) === -exact, pair);
       if (order === 0 && exact !== 0) assert.ok(isCut(a.key), pair);
+      if (order === 0 && isCut(a.key))
+        assert.equal(Buffer.compare(uncutKey(...a.span), uncutKey(...b.span)), exact, pair);
       const common = Math.min(a.key.length, b.key.length);
       if (order !== 0) assert.ok(!a.key.subarray(0, common).equals(b.key.subarray(0, common)), pair);
     }

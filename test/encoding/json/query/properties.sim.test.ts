@@ -53,6 +53,17 @@ function grouping(random: Prng): Grouping {
   return { groupBy, compute: Object.fromEntries(results) };
 }
 
+/** shared-arrays.test.ts tests which values are refused. */
+function isAccepted(request: Grouping, text: string): boolean {
+  try {
+    accumulated(request, [text]);
+    return true;
+  } catch (error) {
+    assert.match((error as Error).message, /lead into the same array/);
+    return false;
+  }
+}
+
 /** The values in another order, cut into pieces. */
 function pieces(random: Prng, values: readonly string[]): string[][] {
   const all = Array.from({ length: random.between(1, 5) }, (): string[] => []);
@@ -67,7 +78,9 @@ test('groups and their size are those of the model, for every order and split of
   for (let seed = 1; seed <= 200; seed++) {
     const random = new Prng(seed);
     const request = grouping(random);
-    const values = Array.from({ length: random.below(25) }, () => value(random));
+    const values = Array.from({ length: random.below(25) }, () => value(random)).filter((each) =>
+      isAccepted(request, each),
+    );
     const [direct, split] = [accumulated(request, values), merged(request, pieces(random, values))];
     const bytes = direct.bytes;
     assert.equal(split.bytes, bytes, `seed ${seed}`);

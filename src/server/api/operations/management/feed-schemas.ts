@@ -99,6 +99,7 @@ const STATUS = {
     description:
       'the error that keeps the feed from delivering; absent if there is none, or if a user has paused the feed',
   },
+  warning: { ...string, description: 'a pattern or a bound in the filter that would be refused in a new feed' },
   failedBatch: {
     ...object({
       id: string,
@@ -125,7 +126,7 @@ const STATUS = {
     description: "the id of the node that currently sends the feed's changes to the sink",
   },
 };
-const ALWAYS = Object.keys(STATUS).filter((name) => !['error', 'failedBatch', 'filter'].includes(name));
+const ALWAYS = Object.keys(STATUS).filter((name) => !['error', 'warning', 'failedBatch', 'filter'].includes(name));
 
 export const FEED_START = object(START, []);
 export const FEED_SKIP = object({

@@ -1,0 +1,69 @@
+// Patterns have the syntax of JavaScript, whose lenient grammar reads some syntax of RE2, PCRE and Java as plain
+// characters: \Av2\z matches "Av2z". New patterns with such syntax are refused. Stored patterns keep their meaning, so
+// this check is no part of compiling. Needless escapes such as \_ or \: are common, and mean the same everywhere.
+
+import type { Violation } from '../../../base/errors.js';
+import { JsonText } from '../json-text.js';
+import { pointerTo, shortened } from '../pointer.js';
+
+/** An escape, a class with its content, or any other character. */
+const TOKEN = /\\(?:[pP][A-Z]|x\{|0\d|[^])|\[\^?((?:\\[^]|\[:\^?[a-z]+:\]|[^\]\\])*)\]|[^]/g;
+const TOKEN_IN_CLASS = /\\(?:[pP][A-Z]|x\{|0\d|[^])|\[:\^?[a-z]+:\]/g;
+/** Within a class these escapes mean nothing in other dialects either, so they are the letters. */
+const ONLY_OUTSIDE_CLASS = /^\\[ACGKNRXZgz]$/;
+
+const REMEDIES: readonly (readonly [syntax: RegExp, remedy: string])[] = [
+  [/^\\A$/, 'Write ^'],
+  [/^\\[zZ]$/, 'Write $'],
+  [/^\\[QE]$/, 'Put a backslash before each special character instead'],
+  [/^\\[pP][A-Z]$/, 'Put the name in braces, as in \\p{L}'],
+  [/^\\(?:[aeU]|x\{|0\d)$/, 'Write the code point, as in \\u{1b}'],
+  [/^\[:/, 'Write the characters, as in [A-Za-z], or a property such as \\p{L}'],
+  [/^\\[CGHKNRVXgh]$/, 'Write the characters that it stands for'],
+];
+
+/** The members of these keywords have the names of the user's data, so they are not keywords. */
+const MAPS = new Set(['properties', 'patternProperties', 'dependentSchemas', '$defs', 'definitions']);
+/** The values of these keywords are data, not schemas. */
+const DATA = new Set(['const', 'enum', 'default', 'examples', 'example']);
+
+/** Returns the problem and its remedy if the pattern has syntax of another dialect. */
+export function foreignSyntaxOf(source: string): string | null {
+  const problem = (syntax: string, remedy: string): string =>
+    `pattern ${shortened(source)}: ${syntax} has no special meaning, because patterns have the syntax of JavaScript. ${remedy}`;
+  let hasEmptyClass = false;
+  for (const [token, content] of source.matchAll(TOKEN)) {
+    // Other dialects read []a] and [^]a] as classes with a bracket.
+    if (token === ']' && hasEmptyClass) return problem('a class that begins with ]', 'Write \\] within a class');
+    hasEmptyClass ||= content === '';
+    const inClass = content?.match(TOKEN_IN_CLASS)?.filter((each) => !ONLY_OUTSIDE_CLASS.test(each));
+    for (const syntax of content === undefined ? [token] : (inClass ?? [])) {
+      const remedy = REMEDIES.find(([pattern]) => pattern.test(syntax))?.[1];
+      if (remedy !== undefined) return problem(syntax, remedy);
+    }
+  }
+  return null;
+}
+
+/** Returns the first such problem in the patterns of a schema. This costs far less than compiling the schema. */
+export function foreignSyntaxOfSchema(schema: string): Violation | null {
+  // Each listing of the schemas passes here, and most schemas have no patterns.
+  if (!schema.includes('pattern')) return null;
+  return findIn(new JsonText(Buffer.from(schema)), 0, [], false);
+}
+
+/** A reference can lead anywhere, so this also searches the values of unknown keywords. */
+function findIn(text: JsonText, value: number, steps: readonly string[], isMap: boolean): Violation | null {
+  if (!text.isObject(value) && !text.isArray(value)) return null;
+  for (const [i, child] of [...text.children(value)].entries()) {
+    const [name, inner] = text.isObject(value) ? [text.string(child), child + 1] : [String(i), child];
+    if (!isMap && DATA.has(name)) continue;
+    let message: string | null = null;
+    if (isMap && steps.at(-1) === 'patternProperties') message = foreignSyntaxOf(name);
+    else if (name === 'pattern' && text.isString(inner)) message = foreignSyntaxOf(text.string(inner));
+    if (message !== null) return { path: shortened(pointerTo([...steps, name])), message };
+    const found = findIn(text, inner, [...steps, name], !isMap && MAPS.has(name));
+    if (found !== null) return found;
+  }
+  return null;
+}

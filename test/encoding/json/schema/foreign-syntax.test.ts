@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
+import { foreignSyntaxOfSchema } from '../../../../src/encoding/json/schema/foreign-syntax.js';
+
+const filterOf = ($regex: string): string => JSON.stringify({ tag: { $not: { $regex } } });
+const pathIn = (schema: object): string | undefined => foreignSyntaxOfSchema(JSON.stringify(schema))?.path;
+
+test('syntax that JavaScript would read as plain characters is refused, unless the filter is stored', () => {
+  const patterns = String.raw`\Qv2.0\E \Av2 v2\z v2\Z (?i)\Av2 \pL+ [\PN] \x{41} \012 \a \e \h \R \U0001F600
+    [[:alpha:]] [^a[:^digit:]] \[[^]]*\] []a] \\\A`;
+  for (const pattern of patterns.split(/\s+/)) {
+    const refusal = { code: 'invalid_query', message: /^\/filter\/tag\/\$not\/\$regex: .*syntax of JavaScript\. \w/ };
+    assert.throws(() => parseFilterText(filterOf(pattern)), refusal, pattern);
+    parseFilterText(filterOf(pattern), true);
+    assert.equal(pathIn({ pattern }), '/pattern');
+  }
+});
+
+test('needless escapes and look-alikes are accepted', () => {
+  const patterns = String.raw`^\_\-\:\@\/\#\é$ C:\\Apps\\zip [a-z\A-\Z] \p{L}\P{Lu}\p{Greek} \x41\u0041\u{41}\0\cA
+    [^]* [] [[] [:a:] [[:] [\[:a:\]] a] \[a] \d\D\w\W\s\S\b\B\t\n\v\f\r`;
+  for (const pattern of patterns.split(/\s+/)) {
+    parseFilterText(filterOf(pattern));
+    assert.equal(pathIn({ pattern }), undefined, pattern);
+  }
+});
+
+test('every pattern of a schema is checked, but no data that looks like a pattern', () => {
+  const bad = { pattern: '\\Aa' };
+  assert.equal(pathIn({ properties: { default: { anyOf: [true, bad] } } }), '/properties/default/anyOf/1/pattern');
+  assert.equal(pathIn({ patternProperties: { 'a\\z': true } }), '/patternProperties/a\\z');
+  assert.equal(pathIn({ $ref: '#/components/id', components: { id: bad } }), '/components/id/pattern');
+  assert.equal(pathIn({ const: bad, enum: [bad], default: bad, examples: [bad] }), undefined);
+  assert.equal(pathIn({ properties: { pattern: { title: '\\A' }, patternProperties: { '\\A': 1 } } }), undefined);
+});
