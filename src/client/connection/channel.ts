@@ -90,8 +90,8 @@ export class Channel {
   readonly server: ServerHello;
   /** When the connection was opened, by the monotonic clock. */
   readonly openedMs: number;
-  /** The time that the hello took. */
-  readonly roundTripMs: number;
+  /** The shortest time that a request has taken. The hello alone may have met a busy node, or a busy program. */
+  roundTripMs: number;
   /** Makes the client examine the node. */
   readonly reportStall: () => void;
   /** False once the channel takes no more calls: it is closing, its token is invalid, or the node shuts down. */
@@ -114,6 +114,9 @@ export class Channel {
   #sendsSinceRenewal = 0;
   readonly #maxFrameBytes: number;
   #nextId = HELLO_ID + 1;
+  /** One request at a time is timed. The id is 0 between two of them. */
+  #timedId = 0;
+  #timedSinceMs = 0;
   #ending = false;
   /** A caller has stopped waiting for a write, and the node has sent nothing since then. */
   #hasAbandonedWrite = false;
@@ -134,8 +137,8 @@ export class Channel {
     this.openedMs = options.clock.monotonicMs();
     this.roundTripMs = this.openedMs - greetedMs;
     this.reportStall = () => options.onStall?.(this);
-    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs);
-    this.#stalls = new StallWatch(options.clock, this.roundTripMs, {
+    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this);
+    this.#stalls = new StallWatch(options.clock, this, {
       nextId: () => this.#nextId,
       isWaitingBelow: (markId) => {
         for (const [id, call] of this.#calls) if (id < markId && !call.isWatch && !call.isPaused) return true;
@@ -283,6 +286,10 @@ export class Channel {
     }
     if (++this.#sendsSinceRenewal > Math.max(MIN_SENDS_PER_RENEWAL, 4 * this.#calls.size)) this.#renewCalls();
     this.#calls.set(id, call);
+    if (this.#timedId === 0) {
+      this.#timedId = id;
+      this.#timedSinceMs = this.#clock.monotonicMs();
+    }
     if (call.isQueuedWrite === true) this.#writes.send(id, frame);
     else this.#stream.write(frame);
     this.#silence.sent();
@@ -343,6 +350,7 @@ export class Channel {
     if (call !== undefined && call.isWatch !== true) this.#stalls.ended(id);
     if (call?.isQueuedWrite === true) this.#writes.ended(id);
     this.#calls.delete(id);
+    if (id === this.#timedId) this.#timedId = 0;
     if (this.#probeIds.size > 0) this.#probeIds.delete(id);
     if (this.#quietCalls.size > 0) this.#quietCalls.delete(id);
     if (this.#ending && !this.isAwaited) this.#stream.destroy();
@@ -438,15 +446,23 @@ export class Channel {
       if (response.id === CONNECTION_ID) this.#connectionError(errorFromWire(response.error ?? {}));
       else {
         if (response.error?.code === 'unauthenticated') this.end();
-        this.#calls.get(response.id)?.answered(response);
+        this.#receiverOf(response.id)?.answered(response);
       }
       return;
     }
-    const call = this.#calls.get(reader.id);
+    const call = this.#receiverOf(reader.id);
     if (call === undefined) return;
     const { revision, valueStart, valueLength } = reader;
     if (kind === 'put') call.answered({ put: { revision } });
     else call.answered({ get: { revision, value: bytes.subarray(valueStart, valueStart + valueLength) } });
+  }
+
+  #receiverOf(id: number): Receiver | undefined {
+    if (id === this.#timedId) {
+      this.#timedId = 0;
+      this.roundTripMs = Math.min(this.roundTripMs, this.#clock.monotonicMs() - this.#timedSinceMs);
+    }
+    return this.#calls.get(id);
   }
 
   #connectionError(error: CairnError): void {

@@ -2,6 +2,7 @@
 // calls, without a clock reading or a timer for each call: it counts the calls that were pending at an earlier check.
 
 import type { Clock, Timer } from '../../ports/clock.js';
+import type { Link } from './write-window.js';
 
 const CHECK_MS = 200;
 /** A call that takes this long, beside the round trip, is a reason to examine its node. */
@@ -24,7 +25,7 @@ export interface Stalling {
 export class StallWatch {
   readonly #clock: Clock;
   readonly #watched: Stalling;
-  readonly #stalledCallMs: number;
+  readonly #link: Link;
   #timer: Timer | null = null;
   /** The pending calls, without watches. */
   #callCount = 0;
@@ -34,10 +35,10 @@ export class StallWatch {
   #markMs = 0;
   #reportedMs = -Infinity;
 
-  constructor(clock: Clock, roundTripMs: number, watched: Stalling) {
+  constructor(clock: Clock, link: Link, watched: Stalling) {
     this.#clock = clock;
     this.#watched = watched;
-    this.#stalledCallMs = STALLED_CALL_MS + roundTripMs;
+    this.#link = link;
   }
 
   get callCount(): number {
@@ -66,7 +67,7 @@ export class StallWatch {
   #check(): void {
     const nowMs = this.#clock.monotonicMs();
     const silentSinceMs = this.#watched.watchesSilentSinceMs();
-    const hasOldCall = this.#markedCount > 0 && nowMs - this.#markMs >= this.#stalledCallMs;
+    const hasOldCall = this.#markedCount > 0 && nowMs - this.#markMs >= STALLED_CALL_MS + this.#link.roundTripMs;
     const hasStalledCall = hasOldCall && this.#watched.isWaitingBelow(this.#markId);
     if (this.#markedCount <= 0 || hasOldCall) {
       this.#markedCount = this.#callCount;

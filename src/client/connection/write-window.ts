@@ -11,11 +11,15 @@ const SPARE_WRITES = 16;
 /** A node with a very low limit is not worth a window. */
 const MIN_WRITES = 4 * SPARE_WRITES;
 
+export interface Link {
+  readonly roundTripMs: number;
+}
+
 /** Limits the writes that one connection has sent, and that are not answered yet. */
 export class WriteWindow {
   readonly #stream: Pick<Connection, 'write'>;
   readonly #clock: Clock;
-  readonly #roundTripMs: number;
+  readonly #link: Link;
   #maxWrites: number;
   #sentCount = 0;
   /** The ids in their order, and the frames of the calls that have not ended meanwhile. */
@@ -25,10 +29,10 @@ export class WriteWindow {
   readonly #answeredMs = new Fifo<number>();
 
   /** `maxInFlight` is 0 if the node has named no limit. */
-  constructor(stream: Pick<Connection, 'write'>, clock: Clock, maxInFlight: number, roundTripMs: number) {
+  constructor(stream: Pick<Connection, 'write'>, clock: Clock, maxInFlight: number, link: Link) {
     this.#stream = stream;
     this.#clock = clock;
-    this.#roundTripMs = roundTripMs;
+    this.#link = link;
     this.#maxWrites = maxInFlight < MIN_WRITES ? Infinity : maxInFlight - SPARE_WRITES;
   }
 
@@ -76,7 +80,7 @@ export class WriteWindow {
 
   /** As many writes are on the link as were answered in the last round trip. These do not count against the limit. */
   #sendWaiting(): void {
-    const sinceMs = this.#clock.monotonicMs() - this.#roundTripMs;
+    const sinceMs = this.#clock.monotonicMs() - this.#link.roundTripMs;
     while ((this.#answeredMs.peek() ?? Infinity) < sinceMs) this.#answeredMs.shift();
     const maxWrites = this.#maxWrites + this.#answeredMs.length;
     while (this.#waitingFrames.size > 0 && this.#sentCount < maxWrites) this.#sendNext();

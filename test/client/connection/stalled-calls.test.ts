@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CALLS_OF } from '../../../src/client/calls.js';
 import type { ClientOptions } from '../../../src/client/options.js';
 import { wire, type ResponseFields } from '../../../src/encoding/codec/client-protocol.js';
 import { errorResponse, ScriptedCluster } from '../scripted-cluster.js';
@@ -282,4 +283,18 @@ test('a node that wakes with an aborted write gets time to find its leader, befo
   assert.equal(cluster.lastNode, 'n1');
   await scheduler.run(later);
   assert.equal(cluster.lastNode, 'n2');
+});
+
+test('a slow hello does not count as the round trip once a call was answered faster', async () => {
+  const cluster = new ScriptedCluster({ endpoints: ['n1:9090'], routing: false });
+  const { client, scheduler } = cluster;
+  cluster.hanging.add('n1');
+  const connected = client.connect();
+  await scheduler.runFor(900);
+  cluster.wake();
+  await scheduler.run(connected);
+  const channel = CALLS_OF.get(client)!.pool.ready!;
+  assert.ok(channel.roundTripMs > 800);
+  await scheduler.run(client.put('a', 1));
+  assert.ok(channel.roundTripMs < 5, `${channel.roundTripMs} ms`);
 });

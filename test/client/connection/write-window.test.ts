@@ -12,7 +12,7 @@ const WINDOW = MAX_IN_FLIGHT - 16;
 function windowOf(writes: number, roundTripMs = 0) {
   const clock = new ManualClock();
   const sent: number[] = [];
-  const window = new WriteWindow({ write: ([id]) => void sent.push(id!) }, clock, MAX_IN_FLIGHT, roundTripMs);
+  const window = new WriteWindow({ write: ([id]) => void sent.push(id!) }, clock, MAX_IN_FLIGHT, { roundTripMs });
   for (let id = 0; id < writes; id++) window.send(id, Uint8Array.of(id));
   return { window, clock, sent };
 }
