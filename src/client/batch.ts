@@ -7,7 +7,7 @@ import { xxHash32 } from '../base/hash.js';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.js';
-import { BatchError, ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
+import { BatchError, ClientError, DeadlineError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
 import type { VersionsOf } from './pending-writes.js';
@@ -21,18 +21,21 @@ import { sendTxn } from './transactions/txn.js';
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
+  isDeletion(operation: Operation): boolean;
   routeTo(calls: Calls, operation: Operation): Channels;
   encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
 }
 
 const FIELDS: Form<BatchFields> = {
   keyOf: ({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES,
+  isDeletion: ({ put }) => !put,
   routeTo: (calls, fields) => calls.routeTo(FIELDS.keyOf(fields)),
   encode: (id, operations, session) => encodeRequestFrame({ id, batch: { operations: [...operations] }, session }),
 };
 
 const SPANS: Form<PutSpans> = {
   keyOf: ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
+  isDeletion: () => false,
   routeTo: (calls, { key, keyStart, keyLength }) => calls.routeTo(key, keyStart, keyLength),
   encode: encodeBatchFrame,
 };
@@ -151,23 +154,32 @@ function sendPart<Operation>(
   route: Channels,
   isPartOfCall = false,
 ): Promise<BatchResult[]> {
-  /** An operation that has succeeded keeps its result, even if its partition fails the retry of the batch. */
-  let known: BatchResult[] = [];
+  /** A result that no retry can change stays, even if its partition fails the retry of the batch. */
+  const settled: BatchResult[] = [];
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
     ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
     check: () => checkKeyCount(operations.length),
     encode: (id, session) => form.encode(id, operations, session),
-    decode: (response, isUncertain) =>
-      (known = (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }, i) => {
-        if (!fields) return { revision: revision ?? 0, deleted: deleted ?? false };
-        if (known[i] !== undefined && known[i].error === undefined) return known[i];
-        const error = clientError(errorFromWire(fields));
-        return { error: isUncertain ? asUncertain(error) : error };
-      })),
+    decode: (response, isUncertain, isRecorded) =>
+      (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }, i) => {
+        if (fields) {
+          const error = clientError(errorFromWire(fields));
+          return settled[i] ?? { error: isUncertain ? asUncertain(error) : error };
+        }
+        const result = { revision: revision ?? 0, deleted: deleted ?? false };
+        if (isRecorded || result.deleted || !form.isDeletion(operations[i]!)) return (settled[i] = result);
+        // The deletion of an absent key leaves no record, so its retry may still delete a later value.
+        return settled[i] ?? (isUncertain ? { error: unsettledDeletion() } : result);
+      }),
     errorsIn: (results) => results.filter(({ error }) => error !== undefined).map(({ error }) => error!),
   };
   return calls.unary(options, route, request, isPartOfCall);
+}
+
+function unsettledDeletion(): ClientError {
+  const message = 'the key was absent, but a retry of the batch has no response yet, and may still delete the key';
+  return new DeadlineError('deadline_exceeded', message, 'unknown');
 }
 
 /** Null unless all operations are puts of JSON without expiry. */

@@ -191,9 +191,9 @@ export class Calls {
   #noting<T>(write: UnaryRequest<T>): UnaryRequest<T> {
     return {
       ...write,
-      decode: (response, isUncertain) => {
+      decode: (response, isUncertain, isRecorded) => {
         this.consistency.wrote(response);
-        return write.decode(response, isUncertain);
+        return write.decode(response, isUncertain, isRecorded);
       },
     };
   }

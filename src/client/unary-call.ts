@@ -35,8 +35,11 @@ export interface CallLimits {
 export interface UnaryRequest<T> {
   /** `name` is the session slot of a write, or null. */
   encode(id: number, name: WriteName | null): Uint8Array;
-  /** May throw a ClientError. `isUncertain`: an earlier attempt may have been executed. */
-  decode(response: ResponseFields, isUncertain: boolean): T;
+  /**
+   * May throw a ClientError. `isUncertain`: another attempt may have been executed, or may still be. `isRecorded`: the
+   * session has a record of this response even where nothing has changed, so a later attempt changes nothing either.
+   */
+  decode(response: ResponseFields, isUncertain: boolean, isRecorded: boolean): T;
   readonly isRead: boolean;
   /** Whether the request keeps its place among the client's writes (write-window.ts). Default: true for a write. */
   readonly followsWrites?: boolean;
@@ -107,7 +110,7 @@ export class UnaryCall<T> implements Call, Expiring {
   /** A retry has an unknown outcome too. It may have written, although the first attempt reports that it has not. */
   #hasUncertainRetry = false;
   /** The last response in which a part had an unknown outcome. It is the result if no retry gets a better one. */
-  #partialResponse: ResponseFields | null = null;
+  #partial: { readonly response: ResponseFields; readonly isRecorded: boolean } | null = null;
 
   /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
@@ -162,7 +165,7 @@ export class UnaryCall<T> implements Call, Expiring {
       else if (error.extra['wasAnswered'] === true) this.#wasExecuted(error);
       else this.#fail(error);
     } else {
-      const unknown = this.#decode(response, true);
+      const unknown = this.#decode(response, true, this.#isUncertain);
       if (unknown !== undefined) this.#retryUncertain(unknown);
     }
   }
@@ -177,17 +180,17 @@ export class UnaryCall<T> implements Call, Expiring {
    * `isFinal`: no other attempt can change anything any more. Returns the error of a part whose outcome a retry may
    * find out. The call then goes on.
    */
-  #decode(response: ResponseFields, isFinal: boolean): ClientError | undefined {
+  #decode(response: ResponseFields, isFinal: boolean, isRecorded: boolean): ClientError | undefined {
     let value: T;
     try {
-      value = this.#request.decode(response, this.#isUncertain);
+      value = this.#request.decode(response, this.#isUncertain, isRecorded);
     } catch (error) {
       if (isFinal) this.#fail(error);
       return undefined;
     }
     const mayRetry = this.isRepeatable && this.#resultNotKept === null;
     const unknown = mayRetry ? this.#request.errorsIn?.(value).find(mayHelpToRepeat) : undefined;
-    if (unknown !== undefined) this.#partialResponse = response;
+    if (unknown !== undefined) this.#partial = { response, isRecorded };
     else if (isFinal) this.#succeed(value);
     else this.#silentResult = { value };
     return unknown;
@@ -234,8 +237,9 @@ export class UnaryCall<T> implements Call, Expiring {
       // A first attempt that has changed nothing leaves no record, so its retry may still be executed. The call
       // therefore waits for a retry that was sent (rule returned-call-changes-nothing).
       const isFinal = !this.#hasSentRetry || this.#resultNotKept !== null;
+      const isRecorded = !isFirst || this.#resultNotKept !== null;
       const mayBeOutdated = isFirst && this.#hasUncertainRetry;
-      if (response !== undefined && !response.error && !mayBeOutdated) this.#decode(response, isFinal);
+      if (response !== undefined && !response.error && !mayBeOutdated) this.#decode(response, isFinal, isRecorded);
       else if (this.#resultNotKept !== null && attempts.size === 0) this.#fail(this.#resultNotKept);
     };
     attempt.channel.redirect(attempt.id, { answered: end, lost: () => end(), move: () => undefined });
@@ -361,8 +365,8 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #fail(reason: unknown): void {
     if (this.#settled) return;
-    if (this.#partialResponse !== null && reason instanceof ClientError)
-      return this.#succeed(this.#request.decode(this.#partialResponse, true));
+    if (this.#partial !== null && reason instanceof ClientError)
+      return this.#succeed(this.#request.decode(this.#partial.response, true, this.#partial.isRecorded));
     this.#settle();
     this.#reject(this.#isUncertain ? asUncertain(reason) : reason);
   }
@@ -378,7 +382,9 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   #abandon(channel: Channel, id: number): void {
-    if (this.#request.isStoppable) channel.tell(encodeRequestFrame({ id, rangeStop: { rangeId: id } }));
+    // A node must not repeat a write that nobody waits for (rule abandoned-writes-are-dropped).
+    if (this.#request.isStoppable || this.#wasSentWithSlot)
+      channel.tell(encodeRequestFrame({ id, rangeStop: { rangeId: id } }));
     channel.abandon(id);
   }
 }

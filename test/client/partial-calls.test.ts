@@ -90,3 +90,20 @@ test('the operations of a batch that have succeeded keep their results if the re
   const swapped = { batch: { results: [{ error: overloaded.error! }, { revision: 6 }] } };
   assert.deepEqual(await batchAfter([partial, swapped], 2), [5, 6, 2]);
 });
+
+test('the deletion of an absent key has an unknown outcome until a retry of its batch has settled it', async () => {
+  const deletionAfter = async (responses: ResponseFields[]): Promise<unknown> => {
+    const cluster = new ScriptedCluster({ maxAttempts: responses.length });
+    cluster.respond = () => responses.shift();
+    const [result] = await cluster.scheduler.run(tryBatch(cluster.client, [{ delete: 'a' }, { put: 'b', value: 1 }]));
+    return result!.error ? result!.error.outcome : result!.deleted;
+  };
+  const beside = (deletion: object): ResponseFields => ({ batch: { results: [deletion, UNKNOWN] } });
+  const [absent, lost] = [beside({ revision: 5 }), errorResponse('deadline_exceeded', { outcome: 'unknown' })];
+  assert.equal(await deletionAfter([absent]), false);
+  assert.equal(await deletionAfter([absent, lost]), 'unknown');
+  assert.equal(await deletionAfter([absent, beside(UNKNOWN)]), 'unknown');
+  assert.equal(await deletionAfter([absent, absent, lost]), false);
+  assert.equal(await deletionAfter([absent, absent, beside(UNKNOWN)]), false);
+  assert.equal(await deletionAfter([beside({ revision: 5, deleted: true }), lost]), true);
+});

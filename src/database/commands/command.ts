@@ -5,6 +5,7 @@ import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { Condition } from './condition.js';
 import type { Key } from './key.js';
 import type { ReadRange } from './state.js';
+import type { Caller } from '../../ports/admission-queue.js';
 import type { ResponseMemory } from '../../ports/response-memory.js';
 
 /**
@@ -164,6 +165,8 @@ export interface Idempotent {
   readonly user?: string;
   /** Stays on this node, which checks the sender's rights again whenever the command has waited. */
   readonly sender?: Sender;
+  /** Stays on this node, which does not try the command again after its caller has gone (`isAbandoned`). */
+  readonly caller?: Caller | undefined;
 }
 
 /** The client of a command, with its current rights. Each method returns the reason for a rejection, or null. */

@@ -1,6 +1,7 @@
 // A command with keys of many partitions is executed as one command for each partition.
 
-import type { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { CairnError } from '../../base/errors.js';
 import type { Command, Idempotent, Retry } from './command.js';
 
 /** The items of a list that belong to one partition, and their positions in the list. */
@@ -27,11 +28,24 @@ export function partsOf<T>(items: readonly T[], partitionOf: (item: T) => number
   return parts;
 }
 
-/** Gives a part its retry identity, and the user and the sender of its command. */
-export function withSender<C extends Command>(part: C, retry: Retry | undefined, { user, sender }: Idempotent): C {
-  const named = retry === undefined ? part : { retry, ...part };
+/** Gives a part its retry identity, and the user, the sender and the caller of its command. */
+export function withSender<C extends Command>(part: C, retry: Retry | undefined, command: Idempotent): C {
+  const { user, sender, caller } = command;
+  const named = retry === undefined ? { caller, ...part } : { caller, retry, ...part };
   const sent = sender === undefined ? named : { sender, ...named };
   return user === undefined ? sent : { user, ...sent };
+}
+
+/**
+ * Whether nobody waits for the result. The caller may have written a newer value through another node since, so such a
+ * command is not tried again (rule abandoned-writes-are-dropped). A command that has not waited still runs.
+ */
+export function isAbandoned({ caller }: Idempotent): boolean {
+  return caller?.isOpen === false && !bugPlanted('routing-abandoned-repeated');
+}
+
+export function callerGone(): CairnError {
+  return new CairnError('unavailable', 'the write was not executed, because its caller has stopped waiting');
 }
 
 /** Returns why a command that has waited is no longer allowed, or null. The command must own its bytes. */

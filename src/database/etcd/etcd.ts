@@ -4,6 +4,7 @@ import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
 import type { Service } from '../service/service.js';
 import type { Watches } from '../watch/watches.js';
 import { EtcdKeyspace, type EtcdKeyspaceOptions } from './keyspace.js';
+import type { Caller } from '../reads/scan.js';
 import { EtcdKv } from './kv.js';
 import type { LeaseTermOptions } from './leases/lease-term.js';
 import { EtcdLeases } from './leases/leases.js';
@@ -47,9 +48,9 @@ export class Etcd {
   }
 
   /** The service KV with the rights of a user. `identity` is null while authentication is off. */
-  kv(identity: Identity | null): EtcdKv {
+  kv(identity: Identity | null, caller?: Caller): EtcdKv {
     const rights = identity ?? this.#options.access.known.stranger;
-    return new EtcdKv(this.keyspace, this.#ranges, rights.over(this.#service), rights);
+    return new EtcdKv(this.keyspace, this.#ranges, rights.over(this.#service), rights, caller);
   }
 
   /** The service KV for the node's own work, which needs no rights. */

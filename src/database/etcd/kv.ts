@@ -22,6 +22,7 @@ import type { EtcdCommand, Outcome } from '../commands/command.js';
 import { isQueueRead } from '../commands/etcd/selection.js';
 import { spanRefusal } from '../commands/etcd/spec.js';
 import { rangeProblem, txnProblem } from '../commands/etcd/validate.js';
+import { callerGone, isAbandoned } from '../commands/parts.js';
 import type { Caller } from '../reads/scan.js';
 import type { Service } from '../service/service.js';
 import type { EtcdKeyspace } from './keyspace.js';
@@ -36,13 +37,21 @@ export class EtcdKv {
   readonly #ranges: RangeReads;
   readonly #service: Pick<Service, 'write'>;
   readonly #user: UserRights | null;
+  readonly #caller: Caller | undefined;
 
-  /** `service` checks the rights of `user`. */
-  constructor(keyspace: EtcdKeyspace, ranges: RangeReads, service: Pick<Service, 'write'>, user: UserRights | null) {
+  /** `service` checks the rights of `user`. No write is tried again after `caller` has gone. */
+  constructor(
+    keyspace: EtcdKeyspace,
+    ranges: RangeReads,
+    service: Pick<Service, 'write'>,
+    user: UserRights | null,
+    caller?: Caller,
+  ) {
     this.#keyspace = keyspace;
     this.#ranges = ranges;
     this.#service = service;
     this.#user = user;
+    this.#caller = caller;
   }
 
   /** For small ranges that the node itself uses. The memory budget does not cover the result. */
@@ -103,10 +112,16 @@ export class EtcdKv {
 
   /** Clients of etcd never repeat a write, so a write that finds the queues full waits here until the request timeout. */
   async write(write: EtcdWrite): Promise<EtcdResult> {
-    const command: EtcdCommand = { kind: 'etcd', partition: this.#keyspace.group.partition, write };
+    const command: EtcdCommand = {
+      kind: 'etcd',
+      partition: this.#keyspace.group.partition,
+      write,
+      caller: this.#caller,
+    };
     for (let backoff: Backoff | null = null; ; await backoff.pause()) {
       const waiting = this.#keyspace.whenUsable();
       if (waiting !== null) await waiting;
+      if ((waiting !== null || backoff !== null) && isAbandoned(command)) throw callerGone();
       const outcome = await new Promise<Outcome>((resolve) => this.#service.write(command, resolve));
       if (!(outcome instanceof CairnError)) return this.#keyspace.noteTerm(outcome);
       backoff ??= this.#keyspace.backoff();

@@ -138,9 +138,9 @@ export class MatchWrites {
   }
 
   async #write(command: Delete | Patch): Promise<Outcome> {
-    const { service, clock } = this.#context;
+    const { service, clock, caller } = this.#context;
     for (let attempt = 1; ; attempt++) {
-      const outcome = await new Promise<Outcome>((resolve) => service.write(command, resolve));
+      const outcome = await new Promise<Outcome>((resolve) => service.write({ caller, ...command }, resolve));
       if (!(outcome instanceof CairnError) || !BUSY.has(outcome.code) || attempt === MAX_ATTEMPTS) return outcome;
       await sleep(clock, outcome.code === 'rate_limited' ? RATE_LIMITED_RETRY_MS : FIRST_RETRY_MS * 2 ** (attempt - 1));
     }

@@ -31,7 +31,7 @@ import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
-import { senderRefusal } from '../commands/parts.js';
+import { isAbandoned, senderRefusal } from '../commands/parts.js';
 import { comparedRanges, NO_RANGES } from '../commands/range-compare.js';
 import { keysOf, TXN_SPEC } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
@@ -256,7 +256,7 @@ export class Coordinator {
     const request = { partition, txn: txnFields(txn), retry: txn.retry };
     const runHere = (): Promise<TxnAnswerFields> => this.#runHandedOver(partition, txn, deadlineMs);
     try {
-      const answer = await this.#options.calls.ask(partition, COORDINATE, request, runHere, deadlineMs);
+      const answer = await this.#options.calls.ask(partition, COORDINATE, request, runHere, deadlineMs, txn.caller);
       return txnAnswerOf(txn, answer) ?? answerOfAnother();
     } catch (thrown) {
       const error = errorOrThrow(thrown);
@@ -373,7 +373,7 @@ export class Coordinator {
     const backoff = new Backoff(clock, deadlineMs - clock.monotonicMs(), ...LEADER_PAUSES_MS);
     for (let part = this.#leaderlessPart(parts); part !== undefined; part = this.#leaderlessPart(parts)) {
       if (!group.isServing) return host.notServing(group);
-      if (backoff.areOver) return notAnswered(`partition ${part.partition} has no leader`);
+      if (backoff.areOver || isAbandoned(txn)) return notAnswered(`partition ${part.partition} has no leader`);
       await backoff.pause();
     }
     return null;

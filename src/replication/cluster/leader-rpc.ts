@@ -10,6 +10,7 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Group } from '../groups/group.js';
 import { jsonCodec, type Rpc } from '../peers/rpc.js';
+import type { Caller } from '../../ports/admission-queue.js';
 import { Backoff } from '../../ports/backoff.js';
 import type { ClusterContext } from './context.js';
 import type { PartitionMap } from './partition-map.js';
@@ -169,7 +170,7 @@ export class LeaderCalls {
 
   /**
    * Calls the partition's leader, and retries if leadership has moved. Rejects with `unavailable` at the deadline, or
-   * with the leader's error. A request whose response is lost is not retried.
+   * with the leader's error. A request whose response is lost is not retried, nor is a request whose caller has gone.
    */
   ask<Request, Response>(
     partition: number,
@@ -177,6 +178,7 @@ export class LeaderCalls {
     request: Request,
     local: LocalAnswer<Request, Response>,
     deadlineMs: number,
+    caller?: Caller,
   ): Promise<Response> {
     const { map, ask, clock } = this.#options;
     let backoff: Backoff | null = null;
@@ -196,11 +198,11 @@ export class LeaderCalls {
       if (!(error instanceof CairnError)) throw error;
       if (!isRefusal(error)) throw error;
       backoff ??= new Backoff(clock, deadlineMs - clock.monotonicMs(), ...PARTITION_PAUSES_MS);
-      if (backoff.areOver) {
-        throw new CairnError('unavailable', `no leader of partition ${partition} answered: ${error.message}`);
+      if (!backoff.areOver) {
+        await backoff.pause();
+        if (caller?.isOpen !== false) return once();
       }
-      await backoff.pause();
-      return once();
+      throw new CairnError('unavailable', `no leader of partition ${partition} answered: ${error.message}`);
     };
     return once();
   }

@@ -11,6 +11,7 @@ import { decodeResponse } from '../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.js';
 import { encodeCommandFrame, commandOutcomeOf } from '../../database/commands/command-codec.js';
 import type { Command, Done, Outcome } from '../../database/commands/command.js';
+import { callerGone, isAbandoned } from '../../database/commands/parts.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
@@ -80,7 +81,7 @@ export class Forwarding {
     if (divergence !== null) throw new CairnError('unavailable', `this mirror forwards no writes: ${divergence}`);
     const connection = link.ready ?? (await this.#connect(link));
     // The source checks the user's roles, but does not see the token.
-    const revoked = command.sender?.refusal() ?? null;
+    const revoked = isAbandoned(command) ? callerGone() : (command.sender?.refusal() ?? null);
     if (revoked !== null) throw revoked;
     // The source checks a write against the mirror's rights, so the real list of prefixes need not be sent.
     const fields = { historyId: history?.id ?? '', prefixes: [''], write };

@@ -8,6 +8,7 @@ import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/comman
 import { isAcrossPartitions, isWithin, TXN_SPEC } from '../../commands/txn.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
 import { commandBytes, ownCommand, primaryPartitionOf, specOf } from '../../commands/command-table.js';
+import { callerGone, isAbandoned } from '../../commands/parts.js';
 import type { Key } from '../../commands/key.js';
 import type { AnyRequest } from '../../../encoding/json/query/request.js';
 import type { Queries } from '../../queries/queries.js';
@@ -83,7 +84,8 @@ export class RoutedService implements Service {
   readonly #repeat: Repeat = (command, done, discard) => {
     const deadlineMs = this.#router.deadlineMs(discard.pending.appendedAtMs);
     const call = this.#splitting.callOf(primaryPartitionOf(command), deadlineMs, command, done);
-    if (this.#options.clock.monotonicMs() >= deadlineMs) return this.#router.refused(call, discard, this.nodeId);
+    const isOver = this.#options.clock.monotonicMs() >= deadlineMs || !call.isWanted;
+    if (isOver) return this.#router.refused(call, discard, this.nodeId);
     // The group must first remove all discarded entries, which an evaluation would still see.
     queueMicrotask(() => this.#router.resume(call));
   };
@@ -201,7 +203,10 @@ export class RoutedService implements Service {
     };
     const reserve = async (): Promise<void> => this.#options.claims?.reserve(command, retry, deadlineMs);
     this.#router.bounded(commandBytes(command), reserve).then(
-      () => specOf(command).submit(command, { ...this.#route, write }, done),
+      () => {
+        if (isAbandoned(command)) done(callerGone());
+        else specOf(command).submit(command, { ...this.#route, write }, done);
+      },
       (error: unknown) => done(errorOrThrow(error)),
     );
   }

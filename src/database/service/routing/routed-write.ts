@@ -3,7 +3,7 @@ import type { ResponseFields } from '../../../encoding/codec/client-protocol.js'
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.js';
 import type { Command, Done, Outcome } from '../../commands/command.js';
-import { senderRefusal } from '../../commands/parts.js';
+import { isAbandoned, senderRefusal } from '../../commands/parts.js';
 import { commandBytes, ownCommand } from '../../commands/command-table.js';
 import type { LocalService } from '../service.js';
 import { ONLY_ID, RoutedCall, isPeerRefusal, isRoutingRefusal, unknownOutcome, type Refused } from './routed-call.js';
@@ -23,6 +23,10 @@ export class RoutedWrite extends RoutedCall {
     this.command = ownCommand(command);
     this.#done = done;
     this.bytes = commandBytes(command);
+  }
+
+  override get isWanted(): boolean {
+    return !isAbandoned(this.command);
   }
 
   override get refusal(): CairnError | null {

@@ -162,7 +162,7 @@ export class Router {
     this.#leaderless.set(partition, calls.add(call));
     const check = (): void => {
       if (this.#map.leaderOf(partition) !== null) return this.sendWaitingWrites(partition);
-      const error = this.#clock.monotonicMs() < call.deadlineMs ? call.refusal : this.#noLeaderError(call);
+      const error = this.#isOver(call) ? this.#noLeaderError(call) : call.refusal;
       if (error === null) return this.#pause(call, check);
       calls.delete(call);
       call.fail(error);
@@ -277,8 +277,12 @@ export class Router {
 
   #endWait(call: RoutedCall): void {
     if (!call.isRead) this.sendWaitingWrites(call.partition);
-    if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#noLeaderError(call));
+    if (this.#isOver(call)) call.fail(this.#noLeaderError(call));
     else this.#attemptAfterWait(call);
+  }
+
+  #isOver(call: RoutedCall): boolean {
+    return this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted;
   }
 
   #notAnswered(call: RoutedCall): CairnError {

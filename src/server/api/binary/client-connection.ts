@@ -33,6 +33,7 @@ import { FrameSplitter } from '../../../encoding/codec/frame.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
 import type { RequestDetails } from '../../observability/request-details.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
+import type { Caller } from '../../../ports/admission-queue.js';
 import type { Connection } from '../../../ports/network.js';
 import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
 import { DiskRead } from '../../../database/reads/disk-read.js';
@@ -92,6 +93,21 @@ const AUXILIARY: ReadonlySet<Body> = new Set(['ping', 'clusterMap', 'rights', 'r
 
 /** From this protocol version on, a client moves a stalled watch as soon as another node can serve it. */
 const MINOR_WITH_FAILOVER = 16;
+
+/** A class, because an object literal with a getter would cost each write a closure. */
+class WriteCaller implements Caller {
+  readonly #connection: ClientConnection;
+  readonly #id: number;
+
+  constructor(connection: ClientConnection, id: number) {
+    this.#connection = connection;
+    this.#id = id;
+  }
+
+  get isOpen(): boolean {
+    return this.#connection.awaits(this.#id);
+  }
+}
 
 export class ClientConnection implements Session {
   readonly host: ConnectionHost;
@@ -470,7 +486,8 @@ export class ClientConnection implements Session {
   endStream(id: number, isLate: boolean): void {
     this.#underWay.forget();
     const stream = this.#streams.get(id);
-    if (stream !== undefined) this.#underWay.answered(id, stream.hasResult && !isLate ? OK : 'aborted');
+    if (stream === undefined) return this.#underWay.cancel(id);
+    this.#underWay.answered(id, stream.hasResult && !isLate ? OK : 'aborted');
     this.#streams.remove(id);
   }
 
@@ -480,6 +497,15 @@ export class ClientConnection implements Session {
 
   detailsOf(id: number): RequestDetails | undefined {
     return this.#underWay.detailsOf(id);
+  }
+
+  writerOf(id: number): Caller {
+    return new WriteCaller(this, id);
+  }
+
+  /** A client that has closed its connection looks like one that has closed only its half, so neither counts. */
+  awaits(id: number): boolean {
+    return this.isOpen && !this.#flow.hasPeerEnded && this.#underWay.waitingCall(id)?.isCancelled !== true;
   }
 
   leaveUnrecorded(id: number): void {

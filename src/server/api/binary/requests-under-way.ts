@@ -31,6 +31,8 @@ export class BinaryCall implements AdmittedRequest {
   readonly partition: number;
   readonly startedMs: number;
   readonly details: RequestDetails;
+  /** The client has stopped waiting for this write. */
+  isCancelled = false;
   readonly #connection: RequestsUnderWay;
   readonly #names: Names;
 
@@ -167,6 +169,11 @@ export class RequestsUnderWay {
 
   forget(): void {
     this.#series = null;
+  }
+
+  cancel(id: number): void {
+    const call = this.#waiting.get(id);
+    if (call !== undefined) call.isCancelled = true;
   }
 
   drop(id: number): void {

@@ -44,6 +44,8 @@ export interface AnswerSink extends Caller, Recipient {
   reportParts?(id: number, outcomes: readonly unknown[]): void;
   /** Returns undefined if the request has been counted already. Absent if another node counts the request. */
   detailsOf?(id: number): RequestDetails | undefined;
+  /** Tells whether the client still waits for this write. Absent if another node knows the client. */
+  writerOf?(id: number): Caller;
   /** Logs an unexpected error and returns the one to answer with. */
   unexpected(error: unknown, id: number): CairnError;
 }
@@ -118,7 +120,8 @@ export class UnaryRequests {
   }
 
   #execute(sink: AnswerSink, id: number, command: Command, done: Done): void {
-    this.service.write(command, sink.detailsOf?.(id)?.observe(command, done) ?? done);
+    const sent = { caller: sink.writerOf?.(id), ...command };
+    this.service.write(sent, sink.detailsOf?.(id)?.observe(command, done) ?? done);
   }
 
   #readTxn(sink: AnswerSink, id: number, txn: Txn): void {

@@ -45,7 +45,8 @@ export const CONCURRENCY_METHODS: Readonly<Record<string, Method>> = {
     request: 'ProclaimRequest',
     response: 'ProclaimResponse',
     audited: leaderNames,
-    call: (request, { etcd }, { identity }) => proclaim(request, etcd.kv(identity), etcd.leases(identity)),
+    call: (request, { etcd }, caller) =>
+      proclaim(request, etcd.kv(caller.identity, caller), etcd.leases(caller.identity)),
   }),
   '/v3electionpb.Election/Leader': method({
     label: 'election_leader',

@@ -32,7 +32,7 @@ export const METHODS: Readonly<Record<string, Method>> = {
     response: 'PutResponse',
     audited: keyNames,
     call: (request, { etcd, memory }, caller) =>
-      writeWithinBudget('PutResponse', memory, caller, (bytes) => etcd.kv(caller.identity).put(request, bytes)),
+      writeWithinBudget('PutResponse', memory, caller, (bytes) => etcd.kv(caller.identity, caller).put(request, bytes)),
   }),
   '/etcdserverpb.KV/DeleteRange': method({
     label: 'delete_range',
@@ -43,7 +43,7 @@ export const METHODS: Readonly<Record<string, Method>> = {
     audited: spanNames,
     call: (request, { etcd, memory }, caller) =>
       writeWithinBudget('DeleteRangeResponse', memory, caller, (bytes) =>
-        etcd.kv(caller.identity).deleteRange(request, bytes),
+        etcd.kv(caller.identity, caller).deleteRange(request, bytes),
       ),
   }),
   '/etcdserverpb.KV/Txn': method({
@@ -56,7 +56,7 @@ export const METHODS: Readonly<Record<string, Method>> = {
     audited: txnNames,
     keys: txnKeys,
     call: (request, { etcd, memory }, caller) =>
-      writeWithinBudget('TxnResponse', memory, caller, (bytes) => etcd.kv(caller.identity).txn(request, bytes)),
+      writeWithinBudget('TxnResponse', memory, caller, (bytes) => etcd.kv(caller.identity, caller).txn(request, bytes)),
   }),
   '/etcdserverpb.KV/Compact': method({
     label: 'compact',
