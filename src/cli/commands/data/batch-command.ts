@@ -3,14 +3,13 @@ import { CairnError } from '../../../base/errors.js';
 import { withNameOf } from '../../../client/errors.js';
 import { jsonProblem } from '../../../encoding/codec/json-scan.js';
 import { parseLine, type ExportEnd, type OperationLine } from '../../../streams/backup/format/line-reader.js';
-import { oncePerKind, parseLooseLine, type OnMistake } from '../transfer/loose-line.js';
 import { withClient } from '../../connect/connection.js';
 import { addConnectionOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { readLines, sayIfTyped } from '../../input/input.js';
 import { wholeNumber } from '../../input/numbers.js';
 import type { Line } from '../transfer/operation-sender.js';
-import { warn, write, type Terminal } from '../../terminal/output.js';
+import { write, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { writeLines, type WriteOptions } from '../transfer/write-lines.js';
 
@@ -43,7 +42,7 @@ export function defineBatch(batch: Command, terminal: Terminal): void {
       `
 Each line is {"key": ..., "value": ...} or {"delete": key}. A "ttl" in seconds or an "expiresAt"
 makes a key expire. Binary data has "keyBase64", and "valueBase64" with a "contentType".
-Other members are ignored, with a warning for each. A condition such as "ifRevision" is an error.
+Any other member is an error. For conditions, use \`cairn txn\`.
 
 The file may come from \`cairn range\` or from an export by HTTP. An item that has expired leaves its
 key absent. An HTTP export ends with a line that counts the others, and a wrong count is an error. With --whole-export
@@ -76,7 +75,7 @@ function runPlainBatch(terminal: Terminal, file: string, options: Options): Prom
   const isWholeExport = options.wholeExport === true;
   return writeLines(terminal, options, {
     file,
-    read: (isAhead) => oneByOne(readOperations(file, terminal, isWholeExport && !isAhead, { isQuiet: isAhead })),
+    read: (isAhead) => oneByOne(readOperations(file, terminal, isWholeExport && !isAhead)),
     positionOf: ({ number }) => `line ${number}`,
     skipsExpired: false,
     skipsLocks: false,
@@ -109,26 +108,17 @@ async function runAtomicBatch(terminal: Terminal, file: string, options: Options
 
 /**
  * Reads the operations of a file and checks that each export in it is complete. Throws a UsageError
- * that names the line. A whole export comes from Cairn, so it must have nothing else. Other input
- * gets one warning for each mistake in a member that leaves its meaning clear.
+ * that names the line.
  */
-async function* readOperations(
-  file: string,
-  terminal: Terminal,
-  isWholeExport: boolean,
-  { isQuiet = false } = {},
-): AsyncGenerator<Line> {
+async function* readOperations(file: string, terminal: Terminal, isWholeExport: boolean): AsyncGenerator<Line> {
   let number = 0;
   /** Operations of the current export. A file may hold several exports. */
   let count = 0;
   let hasEnded = false;
-  const onMistake = oncePerKind((text) => {
-    if (!isQuiet) warn(terminal, `line ${number}: ${text}`);
-  });
   for await (const line of splitAtReturns(readLines(file, terminal))) {
     number++;
     if (isBlank(line)) continue;
-    const parsed = parse(number, line, isWholeExport ? null : onMistake);
+    const parsed = parse(number, line);
     hasEnded = 'count' in parsed;
     if ('count' in parsed) {
       if (parsed.count !== count) {
@@ -160,9 +150,9 @@ function isBlank(line: Buffer): boolean {
   return line.every((byte) => byte <= SPACE) || (line[0] !== OPENING_BRACE && line.toString().trim() === '');
 }
 
-function parse(number: number, line: Buffer, onMistake: OnMistake | null): OperationLine | ExportEnd {
+function parse(number: number, line: Buffer): OperationLine | ExportEnd {
   try {
-    return onMistake === null ? parseLine(line) : parseLooseLine(line, onMistake);
+    return parseLine(line);
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     const hint = line.at(-1) === LINE_FEED ? '' : ' (the input ends within this line: it may have been cut off)';

@@ -65,8 +65,10 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
     ['{"key":"\\ud800","value":1}', /line 3: expected a string of Unicode characters in "key"/],
     ['{"key":"a","valueBase64":"a*b"}', /line 3: expected base64 in "valueBase64", found "a\*b"/],
     ['{"key":"a","value":1,"ttl":"x"}', /line 3: expected "ttl" in seconds .* found "x"/],
-    ['{"key":"a","value":1,"ifRevision":5}', /line 3: "ifRevision" is a condition/],
-    ['{"delete":"a","if_match":"5"}', /line 3: "if_match" is a condition/],
+    ['{"key":"a","value":1,"ifRevision":5}', /line 3: unknown member "ifRevision"/],
+    ['{"delete":"a","if_match":"5"}', /line 3: unknown member "if_match"/],
+    ['{"key":"a","value":1,"ttlSeconds":5}', /line 3: unknown member "ttlSeconds"; a put has .* ttl,/],
+    ['{"key":"a","value":1,"expiresAt":1900000000000}', /line 3: expected a string .* in "expiresAt"/],
     ['[1]', /line 3: not a JSON object: offset 0: expected an object/],
   ] as const) {
     const { code, out, err } = await cairn(
@@ -79,35 +81,17 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
   assert.equal((await cairn(['get', 'last'])).code, 3);
 });
 
-test('members without effect are ignored, with one warning for each mistake in a member', async (t) => {
+test('a carriage return ends a line, unless it is white space within the line', async (t) => {
   const cairn = await node(t);
-  const lines = [
-    '{"key":"a","value":1.10,"ttl":0}',
-    '{"key":"b","value":1,"tll":5,"iface":1,"ifAbsent":false,"done":true,"contentType":"text/plain","ttl":0}',
-    '{"key":"c","value":1,"value":2,"expiresAt":null}',
-    '{"key":"other","keyBase64":"ZA","valueBase64":"-_8"}',
-    '{"key":"e","value":1}\r{"delete":"e","key":"f","value":1}',
-    '{"key":"g",\r"value":1,"ttl":500,"expiresAt":"2001-01-01T00:00:00Z"}',
-  ];
-  const { code, out, err } = await cairn(['batch', '--batch-size', '20000'], lines.join('\n'));
-  assert.deepEqual([code, out], [0, '{"written":7,"failed":0}\n'], err);
-  assert.deepEqual(
-    Array.from(err.matchAll(/^warning: line (\d): [^"]*"(\w+)"/gm), ([, line, name]) => `${line} ${name}`).join(', '),
-    '1 ttl, 2 tll, 2 iface, 2 ifAbsent, 2 done, 2 contentType, 3 value, 3 expiresAt, 4 key, 4 keyBase64, 4 valueBase64, 6 value',
-  );
-  assert.deepEqual((await cairn(['range'])).out.replace(/,"revision":\d+|:"20.*Z"/g, '').split('\n'), [
-    '{"key":"a","value":1.10}',
-    '{"key":"b","value":1}',
-    '{"key":"c","value":2}',
-    '{"key":"d","valueBase64":"+/8=","contentType":"application/octet-stream"}',
-    '{"key":"g","value":1,"expiresAt"}',
-    '',
-  ]);
+  const lines = '{"key":"e","value":1}\r{"delete":"e"}\n{"key":"g",\r"value":1.10}';
+  const { code, out, err } = await cairn(['batch', '--batch-size', '20000'], lines);
+  assert.deepEqual([code, out], [0, '{"written":3,"failed":0}\n'], err);
+  assert.equal(await contentOf(cairn), '{"key":"g","value":1.10}\n');
   assert.equal((await cairn(['put', 'h', '[1]', '--content-type', ''])).code, 0);
   assert.match((await cairn(['get', 'h'])).out, /"value":\[1\]/);
 });
 
-test('a whole export must have nothing without effect', async (t) => {
+test('no command accepts a line with a member that would have no effect', async (t) => {
   const cairn = await node(t);
   for (const [line, expected] of [
     ['{"key":"a","value":1,"tll":5}', /line 1: unknown member "tll"; a put has key, .*, ttl, expiresAt, revision;/],
@@ -120,9 +104,11 @@ test('a whole export must have nothing without effect', async (t) => {
     ['{"key":"a","value":1,"expiresAt":"tomorrow"}', /line 1: expected "expiresAt" as 2030-.*, found "tomorrow"/],
     ['{"key":"a","value":1,"expiresAt":"2090-02-30T00:00:00Z"}', /line 1: expected "expiresAt" as 2030-/],
   ] as const) {
-    const { code, err } = await cairn(['import'], `${line}\n{"done":true,"count":1}\n`);
-    assert.match(err, expected);
-    assert.equal(code, 2, line);
+    for (const words of [['import'], ['import', '--partial'], ['batch'], ['batch', '--atomic']]) {
+      const { code, err } = await cairn(words, `${line}\n{"done":true,"count":1}\n`);
+      assert.match(err, expected);
+      assert.equal(code, 2, line);
+    }
   }
 });
 

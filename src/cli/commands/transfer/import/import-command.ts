@@ -99,7 +99,7 @@ export function defineImport(command: Command, terminal: Terminal): void {
       wholeNumber(1),
       1,
     )
-    .option('--partial', 'accept an incomplete export file, and ignore unknown JSON members next to "key" and "value"');
+    .option('--partial', 'accept an incomplete export file');
   addSenderOptions(command)
     .addHelpText(
       'after',

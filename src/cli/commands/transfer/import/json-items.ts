@@ -13,8 +13,7 @@ import {
 import { CairnError } from '../../../../base/errors.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
-import { oncePerKind, parseLooseLine } from '../loose-line.js';
-import { isCairnRevision, positionText, type Item, type ReadOptions, type Source } from './format.js';
+import { isCairnRevision, type Item, type ReadOptions, type Source } from './format.js';
 import { membersOf } from './json-members.js';
 import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
 import { recordKeys, type KeyOfRecord } from './record-key.js';
@@ -32,11 +31,12 @@ const AS_EXPORT = '. The file is read as an export, because its first record is 
 const WATCH_EVENT = /^\{"type":"(?:put|delete|expire)","key(?:Base64)?":/;
 const CONVERT_EVENTS =
   '. For the output of `cairn watch`, run: ' +
-  `sed '/^{"type":"expire"/d; s/^{"type":"delete","key/{"delete/' FILE | cairn batch`;
+  `sed '/^{"type":"expire"/d; s/^{"type":"put",/{/; s/^{"type":"delete","key/{"delete/; ` +
+  `s/,"time":"[^"]*"}$/}/' FILE | cairn batch`;
 
 /** The parser throws a UsageError that names the line. */
-export function itemParser(source: Source, { key, partial, fromLine }: ReadOptions): ParseItem {
-  const parseItem: ParseItem = partial === true ? looseParser(source) : ({ text }) => parseLine(text);
+export function itemParser(source: Source, { key, fromLine }: ReadOptions): ParseItem {
+  const parseItem: ParseItem = ({ text }) => parseLine(text);
   const parse = key === undefined ? parseItem : keyedParser(recordKeys(key, source), parseItem, fromLine > 1, source);
   return (piece) => {
     try {
@@ -52,21 +52,8 @@ export function itemParser(source: Source, { key, partial, fromLine }: ReadOptio
   };
 }
 
-/** Advises --partial only if that option makes the item valid. */
 function unknownMemberAdvice({ text }: Piece, advice: string): string {
-  if (WATCH_EVENT.test(text.toString())) return CONVERT_EVENTS;
-  try {
-    parseLooseLine(text, () => undefined);
-    return `${advice}. --partial ignores unknown members`;
-  } catch {
-    return advice;
-  }
-}
-
-function looseParser({ warn }: Source): ParseItem {
-  let current: Piece;
-  const onMistake = oncePerKind((text) => warn(text, `${positionText(current)}: ${text}`));
-  return (piece) => parseLooseLine((current = piece).text, onMistake);
+  return WATCH_EVENT.test(text.toString()) ? CONVERT_EVENTS : advice;
 }
 
 /** A plain record is stored whole, whereas an item of an export only gets a new key. The first record tells which. */

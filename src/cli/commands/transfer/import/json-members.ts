@@ -6,13 +6,12 @@ export const MAX_NAMED_MEMBERS = 20;
 const scanner = new JsonScanner();
 
 /** The members of an object as JSON text. Throws a CairnError if `json` is no valid object. */
-export function membersOf(json: Buffer, onRepeated?: (name: string) => void): Map<string, Buffer> {
+export function membersOf(json: Buffer): Map<string, Buffer> {
   const members = new Map<string, Buffer>();
   scanner.reset(json, 0, json.length);
   scanner.enterObject();
   while (scanner.nextMember()) {
     const name = scanner.name();
-    if (members.has(name)) onRepeated?.(name);
     scanner.value();
     members.set(name, json.subarray(scanner.valueStart, scanner.valueEnd));
   }

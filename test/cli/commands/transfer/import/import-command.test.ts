@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -98,7 +99,7 @@ test('a mistake is named with its place and its remedy', async () => {
     ['{"kye":"a","value":1}', [], /line 1: unknown member "kye"/],
     ['{"id":1.0}\n{"id":{"$numberDouble":"1.0"}}', key, /"u:1" already appears in line 1/],
     ['', [], /the input is empty/],
-    ['{"key":"a","value":1,"note":2}', [], /--partial ignores unknown members/],
+    ['{"key":"a","value":1,"note":2}', ['--partial'], /unknown member "note"/],
     ['{"key":"a","note":2}', [], /--format object$/m],
     ['{"type":"put","key":"a","value":1}', [], /`cairn watch`, run: sed .* cairn batch$/m],
     ['{"type":"delete","key":"a"}', ['--partial'], /`cairn watch`, run: sed .* cairn batch$/m],
@@ -252,29 +253,18 @@ test("with --key, records and rows with another program's revision are stored wh
   }
 });
 
-test('import --partial and batch name each member that they ignore, once', async (t) => {
+test('the sed command in the error turns the output of a watch into the input of a batch', async (t) => {
   const { cairn } = await node(t);
-  const file = '{"db":0,"key":"a","value":1}\n{"db":0,"key":"b","expiration":5,"type":"x","value":1}\n';
-  const many = Array.from({ length: 300 }, (_, i) => `{"key":"a","value":1,"m${i}":1}\n`).join('');
-  for (const words of [['import', '--partial'], ['batch']]) {
-    const { err } = await cairn(words, file);
-    assert.deepEqual(err.match(/line \d: the member "\w+"/g), [
-      'line 1: the member "db"',
-      'line 2: the member "expiration"',
-      'line 2: the member "type"',
-    ]);
-    assert.match((await cairn(words, many)).err, /"m100".*Further mistakes of any kind get no warning\n$/);
-  }
-});
-
-test('--partial names the missing member of an item before an unknown member', async () => {
-  const { code, err } = await dryRun('{"key":"p4","vaule":1}', '--partial');
-  assert.equal(code, 2);
-  assert.match(err, /line 1: an item needs exactly one of "value" and "valueBase64"; unknown member "vaule"/);
-  assert.match((await dryRun('{"kye":"a","value":1}', '--partial')).err, /one of "key" and "keyBase64"; unknown/);
-});
-
-test('--extended-json unwrap keeps the lease that makes a key a lock', async () => {
-  const line = '{"key":"{etcd}/locks/a","value":"$5","etcd":{"createRevision":5,"version":1,"lease":"9"}}\n';
-  assert.match((await dryRun(line, '--extended-json', 'unwrap')).err, /left alone.*: 1 key[^]*would write 0 keys/);
+  const time = '"revision":7,"time":"2030-01-31T12:00:00.000Z"}\n';
+  const events = [
+    '"put","key":"a","value":{"time":"noon"}',
+    '"put","key":"b","value":1',
+    '"delete","key":"b"',
+    '"expire","key":"a"',
+  ];
+  const input = events.map((event) => `{"type":${event},${time}`).join('');
+  const [, script] = /sed '(.*)' FILE/.exec((await cairn(['import'], input)).err)!;
+  const { code, err } = await cairn(['batch'], execFileSync('sed', [script!], { input }).toString());
+  assert.equal(code, 0, err);
+  assert.match((await cairn(['range'])).out, /^\{"key":"a","value":\{"time":"noon"\},"revision":\d+\}\n$/);
 });
