@@ -180,7 +180,7 @@ static size_t take_http(struct connection *c, const uint8_t *at, size_t length) 
   if (header && length < head_bytes + atol(header + strlen(length_header))) return 0;
   if (!header && memcmp(at + length - strlen(last_chunk), last_chunk, strlen(last_chunk))) return 0;
   int status = atoi((const char *)at + strlen("HTTP/1.1 "));
-  int is_overload = status == 207 || status == 429 || status == 503 || status == 504;
+  int is_overload = status == 409 || status == 429 || status == 503 || status == 504;
   if (status == 200 || status == 201) {
     finish_call(c, c->calls, length - head_bytes);
   } else if (is_overload && stop_at == 0 && rate == 0 && c->calls->retries++ < MAX_RETRIES) {

@@ -281,7 +281,7 @@ tests:
   # Partial failures fire the alert of their protocol, alone or added to other errors. One broken stream does not.
   - interval: 15s
     input_series:
-      - { series: 'cairn_http_requests_total{instance="alone",route="batch",status="207"}', values: '0+10x80' }
+      - { series: 'cairn_http_requests_total{instance="alone",route="batch",status="409"}', values: '0+10x80' }
       - { series: 'cairn_partial_failures_total{instance="alone",protocol="http"}', values: '0+10x80' }
       - { series: 'cairn_tcp_requests_total{instance="alone",kind="get",code="ok"}', values: '0+10x80' }
       - { series: 'cairn_tcp_requests_total{instance="sum",kind="batch",code="ok"}', values: '0+1000x80' }

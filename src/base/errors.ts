@@ -29,6 +29,10 @@ export type ErrorCode =
   | 'index_refused'
   /** A query has exceeded its timeout (perhaps with extra `suggestedIndex`), or a `$regex` its limit of steps. */
   | 'query_too_slow'
+  /** Some keys of a request were rejected, and the others were written. A retry would fail in the same way. */
+  | 'batch_failed'
+  /** Some keys of a batch have failed for a reason that may pass. The other keys were written or rejected. */
+  | 'batch_interrupted'
   /** The idempotency key was used for another request. */
   | 'idempotency_key_reused'
   | 'not_implemented'

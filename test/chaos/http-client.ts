@@ -96,8 +96,8 @@ export class HttpChaosClient implements ClusterClient {
   async batch(entries: readonly BatchEntry[]): Promise<readonly Outcome[]> {
     const values = Object.fromEntries(entries.map(({ key, value }) => [key, value]));
     try {
-      const { status, body } = await this.#ask('POST', '/api/v1/kv/batch', JSON.stringify(values));
-      if (status !== 200 && status !== 207) return entries.map(() => refusal(body));
+      const { body } = await this.#ask('POST', '/api/v1/kv/batch', JSON.stringify(values));
+      if (!('results' in body)) return entries.map(() => refusal(body));
       const results = body['results'] as Record<string, Record<string, unknown>>;
       return entries.map(({ key }) => {
         const { error, revision } = results[key] ?? {};

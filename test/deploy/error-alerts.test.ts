@@ -36,7 +36,7 @@ test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, a
       callJson(`${urlOf(etcdPort)}/v3/lease/keepalive`, { ID: 1 }),
       assert.rejects(etcd.call('Lock', { name: bytes('lock'), lease: 1n })),
     ]);
-    assert.deepEqual([overHttp.slice(0, 3), binary!.body], ['207', 'batch']);
+    assert.deepEqual([overHttp.slice(0, 3), binary!.body], ['409', 'batch']);
   };
   const sendUntil = (expression: string): Promise<void> =>
     until(expression, async () => {

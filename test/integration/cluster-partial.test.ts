@@ -21,7 +21,7 @@ async function useAll(cluster: Cluster, node: string, value: string): Promise<vo
   await until('all keys are written', async () => {
     const written = await cluster.call(node, 'POST', '/api/v1/kv/batch', body);
     // On a busy machine a partition may change its leader, and then refuses its keys.
-    if (written.status === 207 && written.body.includes('the leader changed')) return false;
+    if (written.status === 409 && written.body.includes('the leader changed')) return false;
     assert.equal(written.status, 200, written.body);
     return true;
   });

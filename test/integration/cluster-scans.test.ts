@@ -27,7 +27,7 @@ async function write(cluster: Cluster, node: string, value: number): Promise<voi
   await until('all keys are written', async () => {
     const body = JSON.stringify(Object.fromEntries(keys.map((key) => [key, value])));
     const { status, body: text } = await cluster.call(node, 'POST', '/api/v1/kv/batch', body);
-    assert.ok(status === 200 || (status === 207 && text.includes('the leader changed')), text);
+    assert.ok(status === 200 || (status === 409 && text.includes('the leader changed')), text);
     const { results } = JSON.parse(text) as { results: Record<string, { revision?: number }> };
     keys = keys.filter((key) => results[key]!.revision === undefined);
     return keys.length === 0;

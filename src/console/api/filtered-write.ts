@@ -48,6 +48,9 @@ async function sendStep(path: string, options: RequestOptions): Promise<Filtered
     try {
       return await requestJson('POST', path, options);
     } catch (error) {
+      // The run continues after rejected keys, and its totals list them.
+      if (error instanceof ApiError && error.code === 'batch_failed')
+        return error.details as unknown as FilteredWriteStepJson;
       if (!(error instanceof ApiError) || error.code !== 'rate_limited') throw error;
     }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));

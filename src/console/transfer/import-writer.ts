@@ -82,7 +82,9 @@ export class ImportWriter {
     try {
       await this.#withRetries(async (idempotencyKey) => {
         const headers = idempotencyHeader(idempotencyKey);
-        const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body, headers });
+        const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body, headers }).catch(
+          resultsOf,
+        );
         const failed = left.filter(({ key }) => results[key]!.error !== undefined);
         this.#count(left.length - failed.length);
         left = failed;
@@ -132,6 +134,12 @@ export class ImportWriter {
     this.written += keys;
     this.#onWritten(this.written);
   }
+}
+
+/** The error of a batch in which only some keys have failed has the results of all keys. */
+function resultsOf(error: unknown): BatchResults {
+  if (error instanceof ApiError && 'results' in error.details) return error.details as unknown as BatchResults;
+  throw error;
 }
 
 function at({ line }: Entry, error: unknown): unknown {

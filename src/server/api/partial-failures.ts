@@ -1,6 +1,6 @@
-// A batch succeeds although its keys fail, and a stream can break after it has been counted as a success. The request
-// counters keep the status that the client got, so such *partial failures* have a counter of their own. It counts only
-// what the operator must fix, because the error alerts include all of it.
+// The status of a batch does not tell why its keys have failed, and a stream can break after it has been counted as a
+// success. The request counters keep the status that the client got, so such *partial failures* have a counter of their
+// own. It counts only what the operator must fix, because the error alerts include all of it.
 
 import { CairnError, SlowClientError, type ErrorCode } from '../../base/errors.js';
 import type { RequestSeries } from '../observability/request-metrics.js';

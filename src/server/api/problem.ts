@@ -42,6 +42,9 @@ const KINDS: Readonly<Record<ErrorCode, ProblemKind>> = {
   schema_violation: { status: 422, title: 'Value does not fit its schema' },
   patch_failed: { status: 422, title: 'Patch failed' },
   idempotency_key_reused: { status: 422, title: 'Idempotency key used for another request' },
+  // A status of 5xx would invite proxies and libraries to repeat a request whose other keys are written.
+  batch_failed: { status: 422, title: 'Some keys were rejected' },
+  batch_interrupted: { status: 409, title: 'Some keys have failed, and a retry may help' },
   rate_limited: { status: 429, title: 'Too many requests' },
   internal: { status: 500, title: 'Internal error' },
   configuration: { status: 500, title: 'Configuration error' },
@@ -65,7 +68,6 @@ const REASONS: Readonly<Record<number, string>> = {
   200: 'OK',
   202: 'Accepted',
   204: 'No Content',
-  207: 'Multi-Status',
   302: 'Found',
   304: 'Not Modified',
   400: 'Bad Request',

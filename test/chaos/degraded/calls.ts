@@ -30,7 +30,7 @@ const managementUrl = ({ host, managementPort }: NodePlace, path: string): strin
 async function open(method: string, url: string, body?: object, timeoutMs = TIMEOUT_MS): Promise<Response> {
   const content = body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
   const response = await fetch(url, { method, ...content, signal: AbortSignal.timeout(timeoutMs) });
-  if (!response.ok || response.status === 207) throw new Error(`${response.status} ${await response.text()}`);
+  if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
   return response;
 }
 

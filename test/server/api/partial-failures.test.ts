@@ -75,11 +75,12 @@ for (const [kind, fault, path, init] of [
     }
     fault(fixture.service, error);
     const response = await fixture.fetch(`/api/v1/${path}`, init);
-    assert.ok(response.ok, await response.text());
+    const text = await response.text();
+    assert.ok(response.ok || text.includes('"code":"batch_'), text);
     return fixture.metrics;
   };
 
-  test(`a server error within a successful ${kind} over HTTP counts once`, async (t) => {
+  test(`a server error in a part of a ${kind} over HTTP counts once`, async (t) => {
     const metrics = await metricsAfter(t, DISK_FULL);
     assert.deepEqual(await samplesOf(metrics), [`{protocol="http",kind="${kind}",code="disk_full"} 1`]);
     assert.equal(metrics.traffic.totals().errors, 1);

@@ -13,6 +13,6 @@ test('an error code of a later version, sent by another node, is answered as int
     assert.deepEqual([put['status'], put['code'], put['detail']], [500, 'internal', 'from a newer leader']);
     const batch = await fetch('/api/v1/kv/batch', { method: 'POST', headers, body: '{"a":1}' });
     const { results } = (await batch.json()) as { results: { a: { error: { code: string } } } };
-    assert.deepEqual([batch.status, results.a.error.code], [207, 'internal']);
+    assert.deepEqual([batch.status, results.a.error.code], [409, 'internal']);
   }
 });

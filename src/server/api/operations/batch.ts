@@ -2,33 +2,33 @@ import { invalidRequest, CairnError } from '../../../base/errors.js';
 import type { BatchOperation, Command, Outcome } from '../../../database/commands/command.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
 import { putOf } from '../../../database/commands/put.js';
-import { repeatedKeys } from '../../../database/commands/repeated-keys.js';
 import { tooManyKeys } from '../../../database/commands/write-limits.js';
 import { Literal, type ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
+import { NO_BYTES, type CheckedCommand, type CommandChecks, type FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
-import { readDeletes, readPuts, keyText, type BatchBody } from '../http/request/batch-body.js';
+import { readDeletes, readPuts, keyText, requireEachOnce, type BatchBody } from '../http/request/batch-body.js';
 import { batchHint } from '../http/request/batch-hint.js';
 import { receiveJson } from '../http/request/body.js';
 import { errorText } from '../http/request/key-list.js';
 import { clip } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
-import { retryAfterHeader, type AnswerTarget } from '../http/response/answer.js';
-import { prefixed } from '../problem.js';
+import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
+import { prefixed, statusOf } from '../problem.js';
 import { commandRequest, NO_NAMES } from './binary-request.js';
 import { deleteProblem } from './delete.js';
 import {
   boolean,
   IDEMPOTENCY_KEY,
   jsonBody,
-  KEY_REUSED,
   keyList,
   LIST_HEADERS,
   object,
   ok,
   parameter,
+  problemWith,
   results,
+  REUSED,
   revision,
   string,
   WRITE_PROBLEMS,
@@ -104,14 +104,11 @@ function batchResponses(success: string, result: Record<string, Schema>): Schema
       'a warning that no key will expire; present if the batch seems to set an expiry, ' +
       'with a key named "ttl" or a value such as {"value": ..., "ttl": ...}',
   };
+  const failed = { results: { type: 'object', additionalProperties: object({ ...result, error }, []) } };
   return {
     200: ok(success, results(object(result), { hint }), LIST_HEADERS),
-    207: ok(
-      'some keys failed; the result of each failed key contains its error',
-      results(object({ ...result, error }, []), { hint }),
-      LIST_HEADERS,
-    ),
-    422: KEY_REUSED,
+    409: problemWith('batch_interrupted: some keys have failed, and a retry may write them', failed),
+    422: problemWith(`batch_failed: some keys were rejected, and the others were written; ${REUSED}`, failed),
     ...WRITE_PROBLEMS,
   };
 }
@@ -134,7 +131,6 @@ function commandOf({ operations, refused: [first] }: BatchBody, isAtomic: boolea
   return { kind: 'txn', compares: [], success: operations, failure: [] };
 }
 
-/** Writes the keys. Answers 207 when one of them failed, else 200. */
 function write(exchange: Exchange, body: BatchBody, isAtomic: boolean): void {
   const command = commandOf(body, isAtomic);
   exchange.allowance?.charge(body.operations.length + body.refused.length);
@@ -146,24 +142,32 @@ function write(exchange: Exchange, body: BatchBody, isAtomic: boolean): void {
     const { context } = exchange;
     const { writer } = context;
     writer.reset();
-    const hasFailed = writeBatchResults(writer, exchange, body, outcome.results!);
+    const errors = writeBatchResults(writer, exchange, body, outcome.results!);
+    if (errors.length > 0) {
+      exchange.reportParts(errors);
+      const members = `,${Buffer.from(writer.view()).toString('utf8', 1)}`;
+      return exchange.answerWith((target) => writeProblem(target, batchProblem(errors), members));
+    }
+    const hint = batchHint(body.operations);
+    writer.utf8(hint === null ? '}' : `,"hint":${JSON.stringify(hint)}}`);
     const headers =
       command.kind === 'txn'
         ? `${context.jsonHead(-1)}${outcome.revision}"`
         : `application/json${context.dataHeaders(-1)}`;
-    if (!hasFailed) return exchange.answer(200, headers, writer.view());
-    exchange.reportParts(outcome.results!);
-    exchange.answer(207, headers + retryAfterOf(outcome.results!), writer.view());
+    exchange.answer(200, headers, writer.view());
   });
 }
 
-/** The `Retry-After` header of the first key that the client should send again, or ''. */
-function retryAfterOf(results: readonly Outcome[]): string {
-  for (const result of results) {
-    const header = result instanceof CairnError ? retryAfterHeader(result) : '';
-    if (header !== '') return header;
-  }
-  return '';
+/** The status tells whether a retry may write further keys. */
+function batchProblem(errors: readonly CairnError[]): CairnError {
+  const passing = errors.find(({ code }) => statusOf(code) >= 500 || code === 'rate_limited');
+  const { code, message, extra } = passing ?? errors[0]!;
+  const text =
+    `${errors.length} of the keys failed, and the others were written; "results" has the outcome of each key. ` +
+    `One error is ${code}: ${message}`;
+  if (passing === undefined) return new CairnError('batch_failed', text);
+  const retryAfter = extra?.['retryAfter'];
+  return new CairnError('batch_interrupted', text, retryAfter === undefined ? {} : { extra: { retryAfter } });
 }
 
 type OperationFields = NonNullable<FieldsOf<'batch'>['operations']>[number];
@@ -172,27 +176,21 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
   const fields = batch.operations ?? [];
   if (fields.length > checks.limits.maxBatchKeys) throw tooManyKeys(fields.length, checks.limits.maxBatchKeys);
   const operations: BatchOperation[] = [];
-  const positions: number[] = [];
   const refused = new Map<number, CairnError>();
+  const refusedKeys: { readonly key: Key }[] = [];
   for (let position = 0; position < fields.length; position++) {
     const each = fields[position]!;
     const problem = operationProblem(each, checks) ?? conditionProblem(each);
-    if (problem !== null) {
-      refused.set(position, problem);
+    const key = hashKey((each.put ?? each.delete)?.key ?? NO_BYTES, checks.partitionCount);
+    if (problem === null) {
+      operations.push(each.put ? (putOf(key, each.put) as BatchOperation) : { kind: 'delete', key, condition: null });
       continue;
     }
-    const key = hashKey((each.put ?? each.delete)!.key!, checks.partitionCount);
-    operations.push(each.put ? (putOf(key, each.put) as BatchOperation) : { kind: 'delete', key, condition: null });
-    positions.push(position);
+    refused.set(position, problem);
+    if (key.bytes.length > 0) refusedKeys.push({ key });
   }
-  const repeated = repeatedKeys(operations);
-  if (repeated.length === 0) return { command: { kind: 'batch', operations }, refused };
-  const twice = invalidRequest('this key appears twice in the batch');
-  for (const i of repeated) refused.set(positions[i]!, twice);
-  return {
-    command: { kind: 'batch', operations: operations.filter((_, i) => !refused.has(positions[i]!)) },
-    refused: new Map([...refused].sort(([a], [b]) => a - b)),
-  };
+  requireEachOnce(refusedKeys.length === 0 ? operations : [...operations, ...refusedKeys]);
+  return { command: { kind: 'batch', operations }, refused };
 }
 
 function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
@@ -207,16 +205,16 @@ function conditionProblem({ put, delete: deletion }: OperationFields): CairnErro
 }
 
 /**
- * Writes `{"results":{...}}` with a member for each key of the request, in their order. `results`
- * are those of the operations. Returns whether a key has failed.
+ * Writes `{"results":{...}` with a member for each key of the request, in their order. `results`
+ * are those of the operations. Returns the errors of the keys that have failed.
  */
 function writeBatchResults(
   writer: ByteWriter,
   exchange: Exchange,
   { operations, refused }: BatchBody,
   results: readonly Outcome[],
-): boolean {
-  let hasFailed = refused.length > 0;
+): CairnError[] {
+  const errors = refused.map(({ error }) => error);
   writer.ascii('{"results":{');
   for (let written = 0, skipped = 0; written < operations.length || skipped < refused.length;) {
     if (written + skipped > 0) writer.literal(COMMA);
@@ -229,7 +227,7 @@ function writeBatchResults(
     const result = results[written++]!;
     writeName(writer, key);
     if (result instanceof CairnError) {
-      hasFailed = true;
+      errors.push(result);
       writer.utf8(errorText(exchange, result));
       continue;
     }
@@ -238,10 +236,8 @@ function writeBatchResults(
     writer.integer(result.revision);
     writer.literal(RESULT_END);
   }
-  const hint = batchHint(operations);
-  if (hint === null) writer.ascii('}}');
-  else writer.utf8(`},"hint":${JSON.stringify(hint)}}`);
-  return hasFailed;
+  writer.ascii('}');
+  return errors;
 }
 
 function writeName(writer: ByteWriter, key: Key): void {

@@ -1,7 +1,7 @@
 // Patches and deletes by a filter have their own routes and messages. An older node therefore rejects them, whereas it
 // might ignore a new field `filter` in an existing message.
 
-import { invalidRequest } from '../../../base/errors.js';
+import { CairnError, invalidRequest } from '../../../base/errors.js';
 import type { FilteredWriteStepJson } from '../../../base/filtered-write-json.js';
 import { covers, prefixRange } from '../../../base/key-ranges.js';
 import type { Identity } from '../../../database/access/identity.js';
@@ -22,6 +22,7 @@ import {
   type ChangeKind,
   type FilteredWriteRequest,
 } from '../http/request/filtered-write-body.js';
+import { writeProblem } from '../http/response/answer.js';
 import { throwIf } from '../problem.js';
 import {
   anyPatch,
@@ -34,6 +35,7 @@ import {
   object,
   ok,
   problem,
+  problemWith,
   revision,
   string,
   type Schema,
@@ -144,6 +146,11 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
             LIST_HEADERS,
           ),
           ...QUERY_PROBLEMS,
+          422: problemWith(
+            'batch_failed: some keys were rejected, and the others were changed; a `cursor` continues with the ' +
+              'remaining keys; query_too_slow: the search exceeded its `timeout`',
+            STEP.properties,
+          ),
           504: problem('deadline_exceeded: the outcome of a write is unknown; `changed` counts the confirmed writes'),
           507: problem('disk_full'),
         },
@@ -203,7 +210,16 @@ async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): P
   const step = new FilteredWriteStep({ service, clock, limits, caller: exchange, allowance }, request);
   const result = await step.run();
   exchange.reportParts(step.errors);
-  exchange.answer(200, `application/json${context.dataHeaders(-1)}`, responseText(request, result, random));
+  const text = responseText(request, result, random);
+  if (result.failed === 0 || request.isDry) {
+    exchange.answer(200, `application/json${context.dataHeaders(-1)}`, text);
+    return;
+  }
+  const { key, message } = result.failures[0]!;
+  const detail = `${result.failed} of the keys failed, and ${result.changed} changed. ${JSON.stringify(key)}: ${message}`;
+  exchange.answerWith((target) =>
+    writeProblem(target, new CairnError('batch_failed', detail), `,${text.slice(1, -1)}`),
+  );
 }
 
 /** The service checks each key too, but a missing right would then stop the run halfway. */

@@ -12,8 +12,8 @@ import { readOptionsOf, stalenessField, versionFields } from '../binary/requests
 import { answerTooLarge, trackRead } from '../binary/unary-requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
-import { errorText, readKeyList, type RequestedKey } from '../http/request/key-list.js';
-import { keyBytes } from '../http/request/key.js';
+import { readKeyList, type RequestedKey } from '../http/request/key-list.js';
+import { clip, keyBytes } from '../http/request/key.js';
 import {
   consistencyOf,
   LINEARIZABLE,
@@ -23,7 +23,7 @@ import {
   type Query,
 } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { throwIf } from '../problem.js';
+import { prefixed, throwIf } from '../problem.js';
 import { NO_NAMES, type Session } from './binary-request.js';
 import {
   AT,
@@ -90,6 +90,7 @@ function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Quer
   receiveJson(target, (exchange, body) => {
     const { context } = exchange;
     const requested = readKeyList(context, body);
+    for (const { key, error } of requested) if (error !== null) throw prefixed(`${JSON.stringify(clip(key))}: `, error);
     exchange.allowance?.charge(requested.length);
     exchange.details.noteKeys(requested, ({ key }) => key);
     const attempt = (memory: ResponseMemory): Promise<void> => read(exchange, requested, at, consistency, memory);
@@ -106,7 +107,7 @@ async function read(
   memory: ResponseMemory,
 ): Promise<void> {
   const { context } = exchange;
-  const keys = requested.filter(({ error }) => error === null).map(({ key }) => keyBytes(key));
+  const keys = requested.map(({ key }) => keyBytes(key));
   const writer = new ByteWriter(4096);
   writer.ascii('{"results":{');
   let stalenessMs: number | undefined;
@@ -114,16 +115,10 @@ async function read(
   let versions: readonly (StoredVersion | null)[] = [];
   let start = 0;
   let next = 0;
-  let failed = false;
-  for (const [index, { key, error }] of requested.entries()) {
+  for (const [index, { key }] of requested.entries()) {
     if (index > 0) writer.ascii(',');
     writer.utf8(JSON.stringify(key));
     writer.ascii(':');
-    if (error !== null) {
-      failed = true;
-      writer.utf8(errorText(exchange, error));
-      continue;
-    }
     if (next === versions.length) {
       const result = await readChunk(exchange.service, keys, start, consistency, timestamp, memory);
       if (!exchange.isOpen) return;
@@ -159,7 +154,7 @@ async function read(
   const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
   const headers = `application/json${context.dataHeaders(-1)}${staleness}`;
   memory.growTo(writer.length);
-  exchange.answer(failed ? 207 : 200, headers, writer.view());
+  exchange.answer(200, headers, writer.view());
 }
 
 /** Answers a request of the binary protocol. */

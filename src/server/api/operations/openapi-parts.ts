@@ -40,6 +40,13 @@ export const problem = (description: string): Schema => ({
   content: { 'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } } },
 });
 
+/** A problem that also has the members of `outcome`, which tell what was written. */
+export function problemWith(description: string, outcome: Schema): Schema {
+  const members = { type: string, title: string, status: integer, detail: string, code: string, requestId: string };
+  const schema = { type: 'object', properties: { ...members, ...outcome }, required: Object.keys(members) };
+  return { description, content: { 'application/problem+json': { schema } } };
+}
+
 export function parameter(name: string, description: string, schema: Schema): Parameter {
   return { name, in: 'query', required: false, description, schema };
 }
@@ -112,7 +119,7 @@ export const IDEMPOTENCY_KEY = header(
 export const IF_MATCH = header(
   'If-Match',
   "run the request only if the key's current revision is in this list (each revision in double quotes); " +
-    '* requires only that the key exists; "0" never matches',
+    '* requires only that the key exists',
 );
 export const IF_NONE_MATCH = header(
   'If-None-Match',
@@ -160,20 +167,7 @@ export const item = object(
   ['revision'],
 );
 export const written = object(
-  {
-    key: string,
-    revision,
-    value: {},
-    valueBase64: string,
-    contentType: string,
-    expiresAt: string,
-    hint: {
-      ...string,
-      description:
-        'a warning about a probable mistake: a body of the form {"value": ...} was stored as raw bytes, a JSON patch ' +
-        'was taken for a merge patch and replaced the whole value, or a merge patch has a name such as "$set"',
-    },
-  },
+  { key: string, revision, value: {}, valueBase64: string, contentType: string, expiresAt: string },
   ['key', 'revision'],
 );
 

@@ -215,14 +215,25 @@ test('a batch reports each bad operation in its place and does the rest', async 
     { delete: { key: bytes('') } },
     { put: { key: bytes('c'), value, condition: { exists: true } } },
     { delete: { key: bytes('d') } },
-    { delete: { key: bytes('a') } },
   ];
   client.send({ id: 2, batch: { operations } });
   const { results } = (await client.next())!.batch!;
   assert.deepEqual(
     results!.map(({ error, deleted }) => error?.code ?? deleted),
-    [false, 'invalid_json', 'invalid_request', 'invalid_key', 'invalid_request', true, 'invalid_request'],
+    [false, 'invalid_json', 'invalid_request', 'invalid_key', 'invalid_request', true],
   );
+});
+
+test('a batch with a key twice writes nothing, even if one of its operations is invalid', async (t) => {
+  const { server, service } = await startServer(t);
+  const client = await RawClient.open(t, server.port);
+  const put = (key: string, json = value): object => ({ put: { key: bytes(key), value: json } });
+  const { mock } = t.mock.method(service, 'write');
+  for (const second of [put('a'), put('a', bytes('nope')), { delete: { key: bytes('a') } }]) {
+    client.send({ id: 1, batch: { operations: [put('a'), put('b'), second] } });
+    assert.match((await client.next())!.error!.message!, /"a" appears twice/);
+  }
+  assert.equal(mock.callCount(), 0);
 });
 
 test('a multi-get answers in the order of the keys, over more keys than one part holds', async (t) => {

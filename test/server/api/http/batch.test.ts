@@ -43,7 +43,7 @@ test('an empty batch is answered with no results', async (t) => {
   assert.deepEqual(await post(fixture, '/delete', { keys: [] }), { status: 200, results: {} });
 });
 
-test('keys that cannot be stored are reported with 207 and the others are stored', async (t) => {
+test('keys that cannot be stored make the batch fail with 422, and the others are stored', async (t) => {
   const fixture = await startFixture(t, { maxValueBytes: 20 });
   const { status, results } = await post(fixture, '', {
     '': 1,
@@ -51,32 +51,41 @@ test('keys that cannot be stored are reported with 207 and the others are stored
     big: 'x'.repeat(19),
     fits: 'x'.repeat(18),
   });
-  assert.equal(status, 207);
+  assert.equal(status, 422);
   assert.equal(results['']?.error?.code, 'invalid_key');
   assert.equal(results['k'.repeat(4097)]?.error?.code, 'invalid_key');
   assert.equal(results['big']?.error?.code, 'too_large');
   assert.ok(results['fits']?.revision);
   const lone = await post(fixture, '', '{"\\ud800":1}');
-  assert.equal(lone.status, 207);
+  assert.equal(lone.status, 422);
 });
 
 test('an error of the service is the error of each key', async (t) => {
   const fixture = await startFixture(t);
   fixture.service.writeError = new CairnError('disk_full', 'no space');
   const { status, results } = await post(fixture, '', { a: 1 });
-  assert.equal(status, 207);
+  assert.equal(status, 409);
   assert.equal(results['a']?.error?.code, 'disk_full');
 });
 
-test('a 207 has Retry-After only if a key should be sent again', async (t) => {
+test('the status and the code of a failed batch tell whether a retry may help', async (t) => {
   const { fetch, service } = await startFixture(t);
   const send = async (): Promise<unknown[]> => {
     const response = await fetch('/api/v1/kv/batch', { method: 'POST', headers: JSON_TYPE, body: '{"":1,"a":1}' });
-    return [response.status, response.headers.get('retry-after')];
+    return [response.status, (await problemOf(response))['code'], response.headers.get('retry-after')];
   };
-  assert.deepEqual(await send(), [207, null]);
+  assert.deepEqual(await send(), [422, 'batch_failed', null]);
   service.writeError = new CairnError('overloaded', 'busy');
-  assert.deepEqual(await send(), [207, '1']);
+  assert.deepEqual(await send(), [409, 'batch_interrupted', '1']);
+  service.writeError = new CairnError('deadline_exceeded', 'late');
+  assert.deepEqual(await send(), [409, 'batch_interrupted', '1']);
+  service.writeError = new CairnError('rate_limited', 'slow down', { extra: { retryAfter: 7 } });
+  assert.deepEqual(await send(), [409, 'batch_interrupted', '7']);
+});
+
+test('a read of several keys is refused if one of them is invalid', async (t) => {
+  const fixture = await startFixture(t);
+  assert.equal((await post(fixture, '/get', { keys: ['a', ''] })).status, 400);
 });
 
 test('an atomic batch has one revision, which is also its ETag', async (t) => {

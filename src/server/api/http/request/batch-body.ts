@@ -98,8 +98,8 @@ function keyProblem(key: string): CairnError | null {
   return errorThrownBy(() => checkedKeyLength(key, 'the key'));
 }
 
-/** The answer has one member for each key, also for a refused one. */
-function requireEachOnce(valid: readonly { readonly key: Key }[], refused: readonly RefusedKey[]): void {
+/** The operations of a batch have no order, and an HTTP response has one member for each key, also for a refused one. */
+export function requireEachOnce(valid: readonly { readonly key: Key }[], refused: readonly RefusedKey[] = []): void {
   const [repeated] = repeatedKeys(valid);
   if (repeated !== undefined) throw foundTwice(keyText(valid[repeated]!.key));
   if (refused.length === 0) return;
@@ -108,5 +108,7 @@ function requireEachOnce(valid: readonly { readonly key: Key }[], refused: reado
 }
 
 function foundTwice(key: string): CairnError {
-  return invalidRequest(`the key ${JSON.stringify(key)} appears twice in the batch`);
+  return invalidRequest(
+    `the key ${JSON.stringify(key)} appears twice in the batch, so nothing was written; send only its last write`,
+  );
 }

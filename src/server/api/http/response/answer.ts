@@ -77,7 +77,7 @@ export function writeAnswer(
 
 /** A node that is cut off closes a connection on which it has failed, so that a load balancer can choose again. */
 function letsGo({ context, series, startedMs }: AnswerTarget, status: number, headers: string): boolean {
-  if (status !== 207 && status !== 503 && status !== 504) return false;
+  if (status !== 409 && status !== 503 && status !== 504) return false;
   if (series.traffic === 'management' || headers.endsWith(TRY_ELSEWHERE_HEADERS)) return false;
   return context.failureCloser.closes(startedMs, context.clock.monotonicMs());
 }
@@ -195,7 +195,8 @@ function sendRest(target: AnswerTarget, body: string | Uint8Array, sizeBytes: nu
   });
 }
 
-export function writeProblem(target: AnswerTarget, error: unknown): void {
+/** `members` is further JSON for the problem, each member with a comma before it. */
+export function writeProblem(target: AnswerTarget, error: unknown, members = ''): void {
   if (target.response.owesContinue === true) {
     // Without `100 Continue`, the client may send its body or omit it, so no request can follow.
     target.response.owesContinue = false;
@@ -203,7 +204,7 @@ export function writeProblem(target: AnswerTarget, error: unknown): void {
     target.bodyState = 'complete';
   }
   if (target.bodyState !== 'complete') {
-    const write = (): void => writeProblem(target, error);
+    const write = (): void => writeProblem(target, error, members);
     const respond = target.isLast ? write : (): void => void target.response.cork(write);
     discardBody(target, respond, () => requestEnded(target, 'aborted'));
     return;
@@ -217,7 +218,7 @@ export function writeProblem(target: AnswerTarget, error: unknown): void {
     target,
     statusOf(known.code),
     `application/problem+json${target.context.dataHeaders(target.partition)}${problemHeaders(known)}`,
-    `${unclosedProblem(known)}${repeated},"requestId":${JSON.stringify(target.requestId)}}`,
+    `${unclosedProblem(known)}${repeated}${members},"requestId":${JSON.stringify(target.requestId)}}`,
   );
 }
 
@@ -255,7 +256,7 @@ export function reportUnexpected({ context, requestId }: AnswerTarget, error: un
 }
 
 /** The header with its line break, or '' if the request should not be repeated. */
-export function retryAfterHeader(error: CairnError): string {
+function retryAfterHeader(error: CairnError): string {
   switch (error.code) {
     case 'overloaded':
     case 'key_locked':
@@ -267,7 +268,8 @@ export function retryAfterHeader(error: CairnError): string {
     case 'disk_full':
       return `\r\nRetry-After: ${RETRY_AFTER_SECONDS}`;
     case 'rate_limited':
-      return `\r\nRetry-After: ${Number(error.extra?.['retryAfter'])}`;
+    case 'batch_interrupted':
+      return `\r\nRetry-After: ${Number(error.extra?.['retryAfter'] ?? RETRY_AFTER_SECONDS)}`;
     default:
       return '';
   }
