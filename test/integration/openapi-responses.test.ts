@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
+import { mediaTypeOf } from '../../src/base/media-type.js';
 import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import type { FeedJson } from '../../src/base/feed-json.js';
 import type { MirrorStatusJson } from '../../src/base/mirror-json.js';
@@ -76,7 +77,8 @@ class Caller {
       return response.status !== 503 || status === 503;
     });
     assert.ok(status === undefined ? response.ok : response.status === status, `${id}: ${response.status} ${text}`);
-    const schema = route.responses[response.status]?.content?.['application/json']?.schema;
+    const schema =
+      route.responses[response.status]?.content?.[mediaTypeOf(response.headers.get('content-type')!)]?.schema;
     assert.ok(schema !== undefined, `${id} describes no JSON for the status ${response.status}`);
     const json: unknown = JSON.parse(text);
     for (const line of differences(DOCUMENT, schema, json, id)) found.add(line);
@@ -170,7 +172,7 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
   const { revision } = await api.call('put', { name: 'a', body: { value: { n: 1 }, ttl: '1h' }, headers });
   await api.call('put', { name: 'dir/image', body: Uint8Array.of(0, 255), headers });
   await api.call('batchPut', { body: { mistake: { value: 1 } } });
-  for (const body of [{ n: 2 }, { $set: { n: 2 } }])
+  for (const body of [{ n: 2 }, { $ref: 'b' }])
     await api.call('patch', {
       name: 'a',
       body,
@@ -178,7 +180,7 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
     });
   await api.call('batchPut', { body: { b: 1, c: 2, d: 3, e: 4 } });
   await api.call('batchPut', { body: { b: 2, c: 3 }, query: 'atomic=true' });
-  await api.call('batchPut', { body: { b: 3, ['k'.repeat(5000)]: 1 }, status: 207 });
+  await api.call('batchPut', { body: { b: 3, ['k'.repeat(5000)]: 1 }, status: 422 });
   await api.call('delete', { name: 'b' });
   const client = new CairnClient({ endpoints: [node.endpoint] });
   afterwards(t, () => client.close());
@@ -189,9 +191,9 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
   for (const name of ['b', 'dir/image']) await api.call('get', { name, query: 'versions=true' });
   await api.call('batchGet', { body: { keys: ['a', 'dir/image', 'absent'] } });
   const filter = `filter=${encodeURIComponent(JSON.stringify(SUSPECT_FILTER))}`;
-  for (const query of ['prefix=', 'limit=1', 'keysOnly=true', 'delimiter=/', 'startKey=b&endKey=a'])
+  for (const query of ['prefix=', 'limit=1', 'keysOnly=true', 'delimiter=/', 'startKey=b&endKey=b'])
     await api.call('range', { query });
-  for (const query of ['prefix=', 'startKey=b&endKey=a', filter])
+  for (const query of ['prefix=', 'startKey=b&endKey=b', filter])
     await api.call('range', { query: `count=true&${query}` });
 
   const success = [
@@ -199,7 +201,7 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
     { op: 'get', key: 'dir/image' },
     { op: 'get', key: 'absent' },
     { op: 'put', key: 'f', value: 1, ttl: 600 },
-    { op: 'patch', key: 'a', patch: { $set: 1 } },
+    { op: 'patch', key: 'a', patch: { n: 3 } },
     { op: 'increment', key: 'counter', ttl: 600 },
     { op: 'touch', key: 'c', ttl: 600 },
     { op: 'delete', key: 'e' },
@@ -216,7 +218,7 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
 
   await api.call('batchDelete', { body: { keys: ['c', 'absent'] } });
   await api.call('batchDelete', { body: { keys: ['d'] }, query: 'atomic=true' });
-  await api.call('batchDelete', { body: { keys: ['d', 'k'.repeat(5000)] }, status: 207 });
+  await api.call('batchDelete', { body: { keys: ['d', 'k'.repeat(5000)] }, status: 422 });
   for (const dryRun of [true, false]) await api.call('rangeDelete', { body: { prefix: 'f', dryRun } });
 }
 
@@ -238,10 +240,11 @@ async function callQueries(api: Caller): Promise<void> {
   const failingPatch = [{ op: 'remove', path: '/absent' }];
   for (const dryRun of [true, false]) {
     for (const filter of [{ age: { $lt: 3 } }, { city: 'c1' }, SUSPECT_FILTER]) {
-      for (const patch of [{ seen: true }, failingPatch])
-        await api.call('patchMany', { body: { prefix, filter, patch, dryRun } });
+      await api.call('patchMany', { body: { prefix, filter, patch: { seen: true }, dryRun } });
       await api.call('deleteMany', { body: { prefix, filter, dryRun } });
     }
+    const body = { prefix, filter: {}, patch: failingPatch, dryRun };
+    await api.call('patchMany', { body, status: dryRun ? 200 : 422 });
   }
   await api.call('createIndex', { name: 'city', body: { prefix, fields: ['city'] } });
   await api.call('deleteIndex', { name: 'city' });
@@ -251,8 +254,8 @@ async function callSchemas(api: Caller): Promise<void> {
   const [name, body] = ['user:', { type: 'object', required: ['name'], properties: { name: { format: 'email' } } }];
   for (const query of ['dryRun=true', 'mode=warn', 'schemaVersion=2'])
     await api.call('setSchema', { name, body, query });
-  await api.call('batchPut', { body: { 'user:new': {}, other: 1 }, status: 207 });
-  await api.call('patchMany', { body: { prefix: name, filter: { age: 299 }, patch: { age: 1 } } });
+  await api.call('batchPut', { body: { 'user:new': {}, other: 1 }, status: 422 });
+  await api.call('patchMany', { body: { prefix: name, filter: { age: 299 }, patch: { age: 1 } }, status: 422 });
   await api.call('getSchema', { name });
   await api.call('listSchemas');
   await api.call('deleteSchema', { name });

@@ -3,7 +3,6 @@ import { parseJsonText } from '../../base/parse-json.js';
 import { parsePath, type Path } from '../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
 import { timeWarningOfText } from '../../encoding/json/filter/time-warnings.js';
-import { mergePatchHint } from '../../encoding/json/update-syntax.js';
 import { printable, warn, type Terminal } from '../terminal/output.js';
 
 /** Matches an object or a list in the position of a path, such as `{total: -1}` or `["total"]`. */
@@ -57,11 +56,6 @@ export function warnOfFilter(terminal: Terminal, filter: string): void {
   for (const warning of [wildcardWarning(validPaths(names)), timeWarningOfText(filter)]) {
     if (warning !== null) warn(terminal, printable(warning));
   }
-}
-
-export function warnOfUpdateSyntax(terminal: Terminal, patch: Uint8Array): void {
-  const hint = mergePatchHint(patch);
-  if (hint !== null) warn(terminal, printable(hint));
 }
 
 function memberNames(json: unknown): string[] {

@@ -4,6 +4,7 @@ import { JsonText } from './json-text.js';
 import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
 import { withinSizeLimit } from './patched-value.js';
 import { pointerTo, shortened } from './pointer.js';
+import { findPathInto, findUpdateSyntax, mayBePath, PATH_REMEDY } from './update-syntax.js';
 import { TextWriter } from './write.js';
 
 /** The limit for all objects of a patch together. */
@@ -15,12 +16,16 @@ export class MergePatch {
 
   /**
    * Keeps a view of `patch`. Throws `invalid_json`, or `invalid_request` when the patch names too
-   * many members, or one of them twice: nobody can tell which one was meant.
+   * many members, or one of them twice, or is written in another syntax (update-syntax.ts).
    */
   constructor(patch: Uint8Array) {
     validateJson(patch, 0, patch.length);
     this.#patch = new JsonText(patch);
     checkMembers(this.#patch, 0, 0);
+    const mistake = findUpdateSyntax(this.#patch);
+    if (mistake === null) return;
+    const place = mistake.where === '' ? '' : ` at ${JSON.stringify(shortened(mistake.where))}`;
+    throw refusal(`the members to change, found ${mistake.found}${place}. ${mistake.remedy}`);
   }
 
   /** True for `{}`. */
@@ -72,6 +77,8 @@ function discardedPath(target: JsonText, old: number, patch: JsonText, change: n
 }
 
 const COMMA = Buffer.from(',');
+const REPEATED_NAME =
+  'the stored object has several members of this name, so the patch is ambiguous; replace the whole object';
 
 /**
  * Writes the merged text in one pass over the value and the patch. It allocates nothing for single
@@ -112,7 +119,7 @@ class Merge {
       }
       const named = names[position]!;
       this.#path.push(named);
-      if (isDone[position] === 1) throw this.#repeated();
+      if (isDone[position] === 1) throw this.#failure(REPEATED_NAME);
       isDone[position] = 1;
       if (patch.isNull(named + 1)) members.drop();
       else {
@@ -121,23 +128,23 @@ class Merge {
       }
       this.#path.pop();
     }
+    let pathLike: string[] | undefined;
     for (let position = 0; position < names.length; position++) {
       const name = names[position]!;
-      if (isDone[position] === 1 || patch.isNull(name + 1)) continue;
+      if (isDone[position] === 1) continue;
+      if (mayBePath(patch, name)) (pathLike ??= []).push(patch.string(name));
+      if (patch.isNull(name + 1)) continue;
       members.startNew(patch, name);
       writeWithoutNulls(patch, name + 1, result);
     }
     members.finish();
+    const path = pathLike && findPathInto(target, old, pathLike);
+    if (path !== undefined) throw this.#failure(`a merge patch takes names, not paths. ${PATH_REMEDY}`, path);
   }
 
-  #repeated(): CairnError {
-    const pointer = shortened(pointerTo(this.#path.map((name) => this.#patch.string(name))));
-    return new CairnError(
-      'patch_failed',
-      `${JSON.stringify(pointer)}: the stored object has several members of this name, ` +
-        'so the patch is ambiguous; replace the whole object',
-      { extra: { path: pointer } },
-    );
+  #failure(problem: string, ...lastName: string[]): CairnError {
+    const pointer = shortened(pointerTo([...this.#path.map((name) => this.#patch.string(name)), ...lastName]));
+    return new CairnError('patch_failed', `${JSON.stringify(pointer)}: ${problem}`, { extra: { path: pointer } });
   }
 }
 

@@ -1,10 +1,10 @@
-// A merge patch takes names literally. MongoDB's {"$set":{...}} and {"a.b":1} add a member with that name, and
-// {"n":{"$inc":1}} overwrites `n` with an object. This file finds such mistakes.
+// A merge patch takes names literally. MongoDB's {"$set":{...}} would add a member with that name, {"n":{"$inc":1}}
+// would overwrite `n` with an object, and a list of operations would replace the whole value. This file finds such
+// mistakes, so that they are rejected. A JSON patch can still write any name and any value.
 
-import { jsonProblem } from '../codec/json-scan.js';
-import { hasBracketedSelector } from './filter/position-warnings.js';
+import { nameKey } from '../../base/chosen-names.js';
 import { JsonText } from './json-text.js';
-import { pointerTo, shortened } from './pointer.js';
+import { pointerTo } from './pointer.js';
 
 export interface UpdateSyntax {
   /** A JSON pointer into the patch. */
@@ -13,82 +13,91 @@ export interface UpdateSyntax {
   readonly remedy: string;
 }
 
-/** MongoDB's update operators. Other nested names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
-const UPDATE_OPERATOR = /^\$(?:set|unset|inc|mul|min|max|rename|currentDate|push|pop|pull|pullAll|addToSet)$/;
+/** MongoDB's update operators. Other names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
+const UPDATE_OPERATOR =
+  /^\$(?:set|setOnInsert|unset|inc|mul|min|max|bit|rename|currentDate|push|pop|pull|pullAll|addToSet)$/;
 const OPERATOR = {
   found: 'an update operator',
-  remedy: 'Write {"status":"late"} to set a member. To write a name that begins with "$", use a JSON patch',
-};
-const DOTTED_PATH = {
-  found: 'a dotted path',
   remedy:
-    'Write {"address":{"city":"Rome"}} for a member of an object. For an element of an array or a name with a dot, use a JSON patch',
+    'Write {"status":"late"} to set a member, and use an increment to add to a number. ' +
+    'To change an array, or to write a member of this name, use a JSON patch',
 };
+const OPERATIONS = {
+  where: '',
+  found: 'a list of operations',
+  remedy: 'Send a JSON patch as application/json-patch+json. To store the list as the value, use a put',
+};
+export const PATH_REMEDY =
+  'Write {"address":{"city":"Rome"}} for a member of an object. For an element of an array or a name with a dot, use a JSON patch';
 
-/** Mistakes are typed by hand. A larger patch gets no hint, because the check would parse it a second time. */
-const MAX_HINTED_BYTES = 64 << 10;
-const QUOTE = 0x22;
+/** The first two steps of a path such as "address.city" or "tags[0]". A name such as "1.2" is a version. */
+const PATH_STEPS = /^([^\d.[][^.[]*)[.[]([^.[\]]*)/;
+const ELEMENT_STEP = /^(?:-?\d*|[*$])$/;
 const DOLLAR = 0x24;
 const DOT = 0x2e;
-const COLON = 0x3a;
 const OPEN_BRACKET = 0x5b;
-const BACKSLASH = 0x5c;
 
-/** Returns a hint if a merge patch probably does not do what its author meant, or null. `patch` may be any bytes. */
-export function mergePatchHint(patch: Uint8Array): string | null {
-  if (patch.length > MAX_HINTED_BYTES || !hasSuspectName(patch)) return null;
-  if (jsonProblem(patch, 0, patch.length) !== null) return null;
-  const text = new JsonText(patch);
-  const mistake = findUpdateSyntax(text);
-  if (mistake === null) return elementNameWarning(text);
-  const { where, found, remedy } = mistake;
-  return `${shortened(where)} looks like ${found}, but a merge patch takes it as a literal member name. ${remedy}`;
+/** Returns the first part of a merge patch that is written in another syntax, or null. */
+export function findUpdateSyntax(text: JsonText, patch = 0): UpdateSyntax | null {
+  if (!text.isArray(patch)) return findOperator(text, patch);
+  // The empty list is the JSON patch between two equal values. MongoDB takes a list of updates as a pipeline.
+  const isOperation = (element: number): boolean =>
+    (hasMember(text, element, 'op') && hasMember(text, element, 'path')) || findOperator(text, element) !== null;
+  const elements = text.children(patch);
+  return elements.length === 0 || elements.some(isOperation) ? OPERATIONS : null;
 }
 
-/** Every mistake has `$`, `.` or `[` in a name. Values often have these bytes too, and must not cause a parse. */
-function hasSuspectName(patch: Uint8Array): boolean {
-  let isInString = false;
-  let isSuspect = false;
-  for (let i = 0; i < patch.length; i++) {
-    const byte = patch[i];
-    if (byte === QUOTE) {
-      isInString = !isInString;
-      if (isInString) isSuspect = false;
-    } else if (!isInString) {
-      if (byte === COLON && isSuspect) return true;
-    } else if (byte === BACKSLASH) i++;
-    else if (byte === DOLLAR || byte === DOT || byte === OPEN_BRACKET) isSuspect = true;
+function hasMember(text: JsonText, value: number, wanted: string): boolean {
+  return text.isObject(value) && text.children(value).some((name) => text.isAscii(name, wanted));
+}
+
+/** The arrays within a patch are data, in MongoDB too. Every patch passes here, so only names with `$` are decoded. */
+function findOperator(text: JsonText, value: number): UpdateSyntax | null {
+  if (!text.isObject(value)) return null;
+  for (let name = value + 1; name < text.next(value); name = text.next(name + 1)) {
+    const mayBeOperator = text.bytes[text.start(name) + 1] === DOLLAR || text.hasEscapes(name);
+    const isOperator = mayBeOperator && UPDATE_OPERATOR.test(text.string(name));
+    const mistake = isOperator ? { ...OPERATOR, where: '' } : findOperator(text, name + 1);
+    if (mistake !== null) return { ...mistake, where: pointerTo([text.string(name)]) + mistake.where };
+  }
+  return null;
+}
+
+/** A cheap test that spares most names their decoding. */
+export function mayBePath(text: JsonText, name: number): boolean {
+  for (let at = text.start(name); at < text.end(name); at++) {
+    if (text.bytes[at] === DOT || text.bytes[at] === OPEN_BRACKET) return true;
   }
   return false;
 }
 
-/** Returns the first member of a merge patch that looks like a MongoDB update, or null. */
-export function findUpdateSyntax(text: JsonText, patch = 0, isTopLevel = true): UpdateSyntax | null {
-  if (!text.isObject(patch)) return null;
-  for (const child of text.children(patch)) {
-    const name = text.string(child);
-    const where = pointerTo([name]);
-    if (isTopLevel ? name.startsWith('$') : UPDATE_OPERATOR.test(name)) return { ...OPERATOR, where };
-    if (isTopLevel && name.includes('.')) return { ...DOTTED_PATH, where };
-    const nested = findUpdateSyntax(text, child + 1, false);
-    if (nested !== null) return { ...nested, where: where + nested.where };
+/**
+ * Names such as "example.com" are ordinary data, so only the stored object can tell that a name was meant as a path.
+ * Returns one of the new `names` that leads to a member of a member of that object, or into one of its arrays.
+ */
+export function findPathInto(target: JsonText, object: number, names: readonly string[]): string | undefined {
+  const paths = new Map<string, { readonly name: string; readonly second: string }[]>();
+  for (const name of names) {
+    const [, first, second = ''] = PATH_STEPS.exec(name) ?? [];
+    if (first === undefined) continue;
+    const known = paths.get(nameKey(first)) ?? [];
+    known.push({ name, second });
+    paths.set(nameKey(first), known);
   }
-  return null;
+  for (const member of target.children(object)) {
+    const first = nameKey(target.string(member));
+    const path = paths.get(first)?.find(stepTest(target, member + 1));
+    if (path !== undefined) return path.name;
+    // A stored object may repeat a name, which must not multiply the work.
+    paths.delete(first);
+  }
+  return undefined;
 }
 
-/** Returns a warning for the first name in a merge patch that was probably meant to select array elements. */
-export function elementNameWarning(text: JsonText, patch = 0): string | null {
-  if (!text.isObject(patch)) return null;
-  for (const child of text.children(patch)) {
-    const name = text.string(child);
-    if (hasBracketedSelector(name)) {
-      return (
-        `a merge patch takes ${JSON.stringify(shortened(name))} as a member name, not as elements of an array. ` +
-        'To change an array, use a JSON patch with a path such as "/tags/0", or "/tags/-" to append'
-      );
-    }
-    const nested = elementNameWarning(text, child + 1);
-    if (nested !== null) return nested;
-  }
-  return null;
+function stepTest(target: JsonText, value: number): (path: { readonly second: string }) => boolean {
+  if (!target.isObject(value)) return ({ second }) => target.isArray(value) && ELEMENT_STEP.test(second);
+  // The outline of the target is only as deep as the patch.
+  const inner = new JsonText(target.bytes.subarray(target.start(value), target.end(value)), 1);
+  const names = new Set(Array.from(inner.children(0), (name) => nameKey(inner.string(name))));
+  return ({ second }) => names.has(nameKey(second));
 }

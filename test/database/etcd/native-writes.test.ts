@@ -89,11 +89,11 @@ test('native writes cannot change leases or the state, and the deletion of a ran
     assert.equal((await world.range(EVERYTHING)).count, 0);
   }));
 
-test('a value is stored as JSON only if its bytes survive as a JSON line', () =>
+test('a value is stored as JSON if it is JSON text, and keeps its white space', () =>
   KvWorld.play(1, async (world) => {
     await world.enable();
-    const json = ['{"a": 1}', '[]', '"x"', '-1.5e3', '0', 'true', 'false', 'null'];
-    for (const value of [...json, '', ' 1', '{}\n', '{\n}', '{\r}', '"', '{a}', '01', 'tree', 'k8s\0']) {
+    const json = ['{"a": 1}', '[]', '"x"', '-1.5e3', '0', 'true', 'false', 'null', ' 1', '{}\n', '{\n}', '\t[\r]\r\n'];
+    for (const value of [...json, '', '\n', '1\0', '{}\n{}\n', 'text\n', '"', '{a}', '01', 'tree', 'k8s\0']) {
       await world.set('a', value);
       const stored = (await world.node.service.get(keyOf('{etcd}a'), { at: 0 }))!;
       const type = json.includes(value) ? '' : 'application/octet-stream';

@@ -1,20 +1,53 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mergePatchHint } from '../../../src/encoding/json/update-syntax.js';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
 
-const hintOf = (patch: string): string | null => mergePatchHint(Buffer.from(patch));
+const STORED = '{"address":{"city":"Bern"},"tags":["a"],"lib":{"mod.rs":1},"1":["x"],"in":{"a":{"b":1}}}';
 
-test('a mistake in a name is found after any value, and despite escapes and white space', () => {
-  for (const before of ['1.5', '"a.b"', String.raw`"\""`, String.raw`"\\"`, '"$:"', '[{"a":"["}]']) {
-    assert.match(hintOf(`{"x":${before}, "$set" : 1}`)!, /update operator/, before);
-    assert.match(hintOf(String.raw`{"x":${before},"a.\"b":1}`)!, /dotted path/, before);
-    assert.match(hintOf(`{"x":${before},"a":{"tags[0]":1}}`)!, /elements of an array/, before);
-    assert.equal(hintOf(`{"x":${before},"y":1}`), null, before);
+function patched(patch: string, stored = STORED): string {
+  return Buffer.from(new MergePatch(Buffer.from(patch)).apply(Buffer.from(stored), 1 << 20)).toString();
+}
+
+test('an update operator is refused at any depth, despite escapes, and in a large patch', () => {
+  for (const [patch, where] of [
+    ['{"x":[{"a":1}], "$set" : {"a":1}}', '/$set'],
+    ['{"a":{"b":{"$inc":1}}}', '/a/b/$inc'],
+    ['{"\\u0024setOnInsert":{}}', '/$setOnInsert'],
+    ['{"x":"' + 'x'.repeat(100_000) + '","n":{"$max":1}}', '/n/$max'],
+  ] as const) {
+    assert.throws(
+      () => patched(patch),
+      (error: Error) => error.message.includes('update operator at "' + where + '"'),
+    );
   }
 });
 
-test('a JSON patch and invalid text get no hint', () => {
-  for (const patch of ['[{"op":"add","path":"/a","value":{"$set":1}}]', '{"$set":', '{"$set', '']) {
-    assert.equal(hintOf(patch), null, patch);
+test('a list of operations is refused', () => {
+  for (const patch of ['[{"op":"remove","path":"/a"}]', '[]', '[{"$set":{"a":1}}]']) {
+    assert.throws(() => patched(patch), { code: 'invalid_request', message: /application\/json-patch\+json/ });
   }
+});
+
+test('a name that is a path into the stored value is refused', () => {
+  for (const name of ['address.city', 'address[city]', 'tags.0', 'tags[0]', 'tags[]', 'tags.$.n']) {
+    for (const value of [1, null]) {
+      assert.throws(() => patched(JSON.stringify({ [name]: value })), {
+        code: 'patch_failed',
+        extra: { path: '/' + name },
+      });
+    }
+  }
+  assert.throws(() => patched('{"in":{"a.b":2}}'), { extra: { path: '/in/a.b' } });
+});
+
+test('names and lists that only resemble these mistakes are data', () => {
+  for (const patch of [
+    '{"$ref":"a","$schema":"b","at":{"$date":1},"$settings":1}',
+    '{"pipeline":[{"$set":{"a":1}}],"undo":[{"op":"remove","path":"/a"}],"text":"$set"}',
+    '{"example.com":1,"lib.rs":1,"tags.json":1,"1.1":["y"],"weight [kg]":1,".env":1}',
+  ]) {
+    assert.equal(patched(patch), STORED.slice(0, -1) + ',' + patch.slice(1));
+  }
+  for (const patch of ['[1,2]', '[{"op":"read"}]', '[{"path":"/a"}]']) assert.equal(patched(patch), patch);
+  assert.equal(patched('{"a.b":2}', '{"a":{"b":1},"a.b":1}'), '{"a":{"b":1},"a.b":2}');
 });

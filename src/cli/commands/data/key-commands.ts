@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { Option, type Command } from 'commander';
 import { encodingOf } from '../../../encoding/import/text-encoding.js';
+import { isJsonType } from '../../../base/media-type.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import { jsonProblem } from '../../../encoding/codec/json-scan.js';
 import type { PatchOptions, RawEntry } from '../../../client/index.js';
@@ -280,7 +281,7 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
     throw new UsageError('--string and --content-type cannot be combined');
   if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
   const given = Buffer.from(await givenBytes(terminal, 'value', value, options.file));
-  const contentType = options.contentType || JSON_TYPE;
+  const contentType = !options.contentType || isJsonType(options.contentType) ? JSON_TYPE : options.contentType;
   const bytes = contentType === JSON_TYPE ? jsonValueOf(given, options) : given;
   const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
   if (problem !== null) {
@@ -322,8 +323,6 @@ async function runPatch(
   const bytes = await patchBytes(terminal, patch, options);
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(notJsonText('patch', problem, patch));
-  const { warnOfUpdateSyntax } = await import('../../input/path-warnings.js');
-  warnOfUpdateSyntax(terminal, bytes);
   const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
   await writeRecord(terminal, options.output, { revision }, key);
 }

@@ -21,7 +21,6 @@ import {
 } from '../../connect/connection-options.js';
 import { asUsage, EXIT_CODES, ReportedError } from '../../exit-code.js';
 import { readText, sayIfTyped } from '../../input/input.js';
-import { warnOfUpdateSyntax } from '../../input/path-warnings.js';
 import {
   entryMembers,
   jsonObject,
@@ -75,8 +74,6 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   const text = await readText(file, terminal);
   // The client finds the partitions of the keys.
   const txn = asUsage(() => parseTxn(new JsonScanner(), text, 1));
-  for (const each of [...txn.success, ...txn.failure])
-    if (each.kind === 'patch') warnOfUpdateSyntax(terminal, each.patch);
   const answer = await withClient(options, (client) => client.txnRaw(requestOf(txn)));
   const operations = answer.succeeded ? txn.success : txn.failure;
   if (options.output === 'json') await write(terminal, `${answerJson(answer)}\n`);

@@ -147,7 +147,7 @@ export class KeyspaceRestore {
     const restore = {
       key: etcdKeyOf(userKey),
       value: bytes,
-      contentType: storedType(contentType),
+      contentType: storedType(contentType, bytes),
       createRevision: Math.max(1, createRevision - this.#lag),
       version,
       lease,

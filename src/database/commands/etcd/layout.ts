@@ -17,7 +17,7 @@ import { payloadOf, type ValueToStore, type Version } from '../state.js';
 const PREFIX = ETCD_KEYS.startKey;
 const LEASE_ID_BYTES = 8;
 
-const [LINE_FEED, CARRIAGE_RETURN, CLOSING_BRACE] = [0x0a, 0x0d, 0x7d];
+const [SPACE, CLOSING_BRACE] = [0x20, 0x7d];
 /** The first and the last character of JSON text. This test is far cheaper than the error of a failed validation. */
 const JSON_ENDS = /^(?:\{\}|\[\]|""|[-\d]\d|[tf]e|nl)$/;
 
@@ -55,15 +55,12 @@ export function userRangeOf(span: KeySpan): KeyRange {
   return { startKey: bound(span.key), endKey: isOpenEnded(span) ? ETCD_KEYS.endKey : bound(end) };
 }
 
-/** JSON with outer space or line breaks is stored as bytes, because a JSON response does not preserve that space. */
+/** etcd's API has no content types, so a value is JSON if it is valid JSON text. Its bytes are stored unchanged. */
 export function valueToStore(value: Uint8Array): ValueToStore {
-  const isJsonLine =
-    value.length > 0 &&
-    JSON_ENDS.test(String.fromCharCode(value[0]!, value.at(-1)!)) &&
-    !value.includes(LINE_FEED) &&
-    !value.includes(CARRIAGE_RETURN) &&
-    jsonProblem(value, 0, value.length) === null;
-  return { value, contentType: isJsonLine ? '' : 'application/octet-stream' };
+  const isVisible = (byte: number): boolean => byte > SPACE;
+  const ends = String.fromCharCode(value.find(isVisible) ?? 0, value.findLast(isVisible) ?? 0);
+  const isJson = JSON_ENDS.test(ends) && jsonProblem(value, 0, value.length) === null;
+  return { value, contentType: isJson ? '' : 'application/octet-stream' };
 }
 
 /** The value is a view of the version. */

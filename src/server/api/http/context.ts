@@ -21,7 +21,6 @@ import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
 import { FailureCloser } from './failover.js';
 import { PipeliningDetector } from './pipelining-detector.js';
 import { KeyDecoder } from './request/key.js';
-import { Mistakes } from './request/mistakes.js';
 import { RequestHeaders } from './request/request-headers.js';
 import { RequestIds } from './request/request-id.js';
 import { RevisionHead } from './response/revision-head.js';
@@ -107,7 +106,6 @@ export class HttpContext implements GatedPort {
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
   readonly logger: Logger;
-  readonly mistakes: Mistakes;
   readonly pipelining: PipeliningDetector;
   readonly keepAliveHeader: string;
   readonly requestIds: RequestIds;
@@ -144,8 +142,7 @@ export class HttpContext implements GatedPort {
     this.clock = options.clock;
     this.random = options.random;
     this.logger = options.logger;
-    this.mistakes = new Mistakes(options.logger);
-    this.pipelining = new PipeliningDetector(options.http, options.clock, this.mistakes);
+    this.pipelining = new PipeliningDetector(options.http, options.clock, options.logger);
     this.keepAliveHeader = options.http.keepAliveHeader;
     this.requestIds = new RequestIds(options.random);
     this.revisionHead = new RevisionHead(

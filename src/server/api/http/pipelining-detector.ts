@@ -3,20 +3,25 @@
 // notices a real disconnect in a later turn of the event loop. So if the newest request is aborted in the turn in which
 // it arrived, the same read contained a further request.
 
+import type { Logger } from '../../../base/logger.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Http, HttpResponse } from '../../../ports/http.js';
-import type { Mistakes } from './request/mistakes.js';
+
+const WARNING =
+  'a connection was closed before its response, probably because the client pipelines requests (as autocannon -p ' +
+  'does), which uWebSockets.js does not support; send one request at a time on each connection, or start the node ' +
+  'with --http-server node';
 
 export class PipeliningDetector {
   readonly #clock: Pick<Clock, 'defer'>;
-  readonly #mistakes: Mistakes;
+  readonly #logger: Logger;
   #isWatching: boolean;
   #newestOfTurn: HttpResponse | null = null;
 
-  constructor(http: Pick<Http, 'queuesPipelinedRequests'>, clock: Pick<Clock, 'defer'>, mistakes: Mistakes) {
+  constructor(http: Pick<Http, 'queuesPipelinedRequests'>, clock: Pick<Clock, 'defer'>, logger: Logger) {
     this.#isWatching = !http.queuesPipelinedRequests;
     this.#clock = clock;
-    this.#mistakes = mistakes;
+    this.#logger = logger;
   }
 
   /** A request has arrived whole, and its response ends later. */
@@ -27,9 +32,9 @@ export class PipeliningDetector {
   }
 
   aborted(request: { readonly response: HttpResponse; readonly requestId: string }): void {
-    if (request.response !== this.#newestOfTurn) return;
+    if (!this.#isWatching || request.response !== this.#newestOfTurn) return;
     this.#isWatching = false;
-    this.#mistakes.warnOnce('pipelining', request.requestId);
+    this.#logger.warn({ requestId: request.requestId }, WARNING);
   }
 
   readonly #endTurn = (): void => {

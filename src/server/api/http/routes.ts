@@ -21,6 +21,7 @@ import { allowedHeaders } from './browser-guard.js';
 import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
 import { prefersAnotherNode, resumesInOutage, TRY_ELSEWHERE } from './failover.js';
+import { readBody } from './request/body.js';
 import { CopiedRequest } from './request/copied-request.js';
 import type { BodyState } from './request/discard-body.js';
 import { EMPTY_QUERY, parseUrlQuery, type Query } from './request/query.js';
@@ -39,6 +40,8 @@ import { REQUEST_WORK } from './turn-limit.js';
 const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
 const USUAL_HEADERS =
   'Accept, Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, Prefer, X-Request-Id';
+/** Some HTTP libraries send `{}` or `null` instead of no body. */
+const MAX_EMPTY_BODY_BYTES = 'null'.length;
 const VARIABLE = /\{(\w+)\}/;
 
 /** GET and HEAD take a faster path through the headers. HEAD is answered without a body. */
@@ -147,11 +150,12 @@ export class Routes<Calls extends DataCalls> {
   #receive(route: Route<Calls>, checks: Checks, response: HttpResponse, request: HttpRequest, kind: Kind): void {
     const target = this.#admit(response, request, checks, kind);
     if (target === null) return;
-    const { headers, mistakes, gate } = this.#context;
+    const { headers, gate } = this.#context;
     try {
       if (kind === 'other' && route.isRead !== true) checkWrite(checks, target);
-      if (!checks.takesBody && headers.hasBody) mistakes.warnOnce('body', target.requestId);
-      const query = queryOf(route, checks, target, request.getQuery());
+      const query = queryOf(route, checks, request.getQuery());
+      if (!checks.takesBody && headers.isChunked) return this.#awaitEmptyBody(route, target, request, query);
+      if (!checks.takesBody) requireEmptyBody(headers.contentLength);
       // Such a handler may fail after the body has passed unnoticed.
       if (!checks.takesBody) target.bodyState = 'complete';
       if (gate.isHolding && checks.isHeldEarly) this.#hold(route, target, request, query);
@@ -163,18 +167,30 @@ export class Routes<Calls extends DataCalls> {
 
   /** Runs the handler of an admitted request when the gate opens. */
   #hold(route: Route<Calls>, target: AnswerTarget, request: HttpRequest, query: Query): void {
-    const { headers, admission, gate } = this.#context;
-    const copy = new CopiedRequest(request, patternOf(route).split('/:').length - 1);
-    const leaveGate = gate.wait(copy.bytes, () =>
-      held.answerWith((resumed) => {
-        headers.read(copy);
-        throwIf(admission.refusal(resumed.identity, resumed));
-        route.handle(resumed, copy, query, this.#calls);
-      }),
-    );
+    const copy = copyOf(route, request);
+    const leaveGate = this.#context.gate.wait(copy.bytes, () => this.#resume(route, held, copy, query));
     const held = new Exchange(target);
     held.stage = 'waiting';
     held.onAborted = leaveGate;
+  }
+
+  /** Some clients and proxies send an empty body in chunks, so only its end tells whether a request has a body. */
+  #awaitEmptyBody(route: Route<Calls>, target: AnswerTarget, request: HttpRequest, query: Query): void {
+    const copy = copyOf(route, request);
+    const waiting = new Exchange(target);
+    readBody(waiting, this.#context.limits.maxBodyBytes, (body) => {
+      requireEmptyBody(body.length);
+      this.#resume(route, waiting, copy, query);
+    });
+  }
+
+  #resume(route: Route<Calls>, waiting: Exchange, request: CopiedRequest, query: Query): void {
+    const { headers, admission } = this.#context;
+    waiting.answerWith((resumed) => {
+      headers.read(request);
+      throwIf(admission.refusal(resumed.identity, resumed));
+      route.handle(resumed, request, query, this.#calls);
+    });
   }
 
   /**
@@ -228,18 +244,24 @@ function patternOf({ path }: Route<never>): string {
   return path.replace(/\{(?:key|prefix|file|path)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
 }
 
-function checkWrite(checks: Checks, target: AnswerTarget): void {
-  const { headers, mistakes } = target.context;
-  headers.checkWrite(checks.takesBody);
-  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks.honouredHeaders);
-  if (headers.mistake !== null) mistakes.warnOnce(headers.mistake, target.requestId);
+function copyOf(route: Route<never>, request: HttpRequest): CopiedRequest {
+  return new CopiedRequest(request, patternOf(route).split('/:').length - 1);
 }
 
-function queryOf(route: Route<never>, { parameters }: Checks, target: AnswerTarget, text = ''): Query {
-  if (route.passesQuery === true) return EMPTY_QUERY;
-  if (route.ignoresQuery !== true) return parseUrlQuery(text, parameters, route.repeatable);
-  if (text !== '') target.context.mistakes.warnOnce('query', target.requestId);
-  return EMPTY_QUERY;
+function checkWrite(checks: Checks, { context: { headers } }: AnswerTarget): void {
+  headers.checkWrite(checks.takesBody);
+  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks.honouredHeaders);
+}
+
+/** A body that is ignored may hold a condition or a filter, without which the call does more than its caller meant. */
+function requireEmptyBody(bytes: number): void {
+  if (bytes <= MAX_EMPTY_BODY_BYTES) return;
+  throw invalidRequest('this call takes no body; put its parameters into the URL, and its conditions into headers');
+}
+
+function queryOf(route: Route<never>, { parameters }: Checks, text = ''): Query {
+  if (route.passesQuery === true || route.ignoresQuery === true) return EMPTY_QUERY;
+  return parseUrlQuery(text, parameters, route.repeatable);
 }
 
 function checkHonoured(found: readonly string[], honoured: ReadonlySet<string>): void {

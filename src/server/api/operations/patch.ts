@@ -1,8 +1,7 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
+import { mediaTypeOf } from '../../../base/media-type.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../base/times.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
-import { skipSpace } from '../../../encoding/json/filter/skip.js';
-import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
 import type { Expiry, Patch } from '../../../database/commands/command.js';
 import { needsReadAndWrite } from '../../../database/commands/command-spec.js';
 import { hashKey } from '../../../database/commands/key.js';
@@ -13,7 +12,6 @@ import { conditionProblem, ttlProblem, type CommandChecks, type FieldsOf } from 
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
-import { mediaTypeOf } from '../http/request/content-type.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import type { Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
@@ -39,10 +37,6 @@ import type { Operation } from './operation.js';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';
-const OPEN_BRACKET = 0x5b;
-const ARRAY_HINT =
-  `the array replaced the whole value, because its Content-Type is ${MERGE_PATCH}; ` +
-  `send a JSON patch as ${JSON_PATCH}. GET with ?versions=true lists the earlier values`;
 
 /** Changes a JSON value by a merge patch (RFC 7396) or a JSON patch (RFC 6902). */
 export const PATCH: Operation<'patch'> = {
@@ -112,18 +106,13 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     exchange.checkBeforeContinue(needsReadAndWrite, early);
     readBody(exchange, limits.maxValueBytes, (patch) => {
       const hashed = exchange.placed(early, partitionCount);
-      const hint = format === 'merge' ? hintOf(patch) : null;
       exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
-        answerWritten(exchange, hint === null ? { key: hashed } : { key: hashed, hint }, outcome),
+        answerWritten(exchange, hashed, outcome),
       );
     });
   } catch (error) {
     exchange.fail(error);
   }
-}
-
-function hintOf(patch: Uint8Array): string | null {
-  return patch[skipSpace(patch, 0, patch.length)] === OPEN_BRACKET ? ARRAY_HINT : mergePatchHint(patch);
 }
 
 function formatOf(contentType: string): Patch['format'] {

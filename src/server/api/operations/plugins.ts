@@ -4,6 +4,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { invalidRequest, CairnError } from '../../../base/errors.js';
+import { mediaTypeOf } from '../../../base/media-type.js';
 import type { PluginsJson } from '../../../base/plugin-json.js';
 import type { AnswerMessage, PluginProblem } from '../../../base/plugin-messages.js';
 import type { HttpRequest } from '../../../ports/http.js';
@@ -12,7 +13,7 @@ import { FOR_KEYS } from '../admission.js';
 import { tokenOf } from '../http/authentication.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
-import { isJsonContentType, mediaTypeOf } from '../http/request/content-type.js';
+import { isJsonContentType } from '../http/request/content-type.js';
 import { clip, decodePercent } from '../http/request/key.js';
 import { writeJson, type AnswerTarget } from '../http/response/answer.js';
 import { PLUGIN_LABEL, throwIf, isErrorCode, problemObject, RETRY_AFTER_SECONDS, statusOf } from '../problem.js';

@@ -1,10 +1,11 @@
-import { OPEN_BRACE, SPACE } from '../../../encoding/codec/json-scan.js';
-import { invalidRequest, errorOrThrow, type CairnError } from '../../../base/errors.js';
-import type { JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { invalidRequest, errorOrThrow, CairnError } from '../../../base/errors.js';
+import { mediaTypeOf } from '../../../base/media-type.js';
+import { jsonProblem, type JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
 import { NEVER, type Put } from '../../../database/commands/command.js';
 import type { Condition } from '../../../database/commands/condition.js';
 import { needsWrite } from '../../../database/commands/command-spec.js';
-import { hashKey } from '../../../database/commands/key.js';
+import { hashKey, type Key } from '../../../database/commands/key.js';
 import { putOf, storedType } from '../../../database/commands/put.js';
 import { contentTypeProblem, keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
@@ -13,11 +14,11 @@ import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks, type Fields
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
-import { checkRawContentType, isJsonContentType, mediaTypeOf } from '../http/request/content-type.js';
+import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import { parseTtl } from '../http/request/ttl.js';
 import type { AnswerTarget } from '../http/response/answer.js';
-import { answerWritten, type WrittenKey } from '../http/response/written-answer.js';
+import { answerWritten } from '../http/response/written-answer.js';
 import { prefixed, throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
@@ -37,12 +38,11 @@ import {
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 
-const FIRST_OF_BYTE_ORDER_MARK = 0xef;
 /** A look at the first member costs the same for a value of any size. */
 const HEAD_BYTES = 64;
-const ENVELOPE_START = /^\s*\{\s*"(?:value|ttl)"\s*:/;
-/** `fetch()` sends the first for a string, and people guess the second. */
-const MISTAKEN_TYPE = /^text\/(?:plain|json)\s*(?:;|$)/i;
+/** The first group is a byte order mark in Latin-1. */
+const ENVELOPE_START = /^(\xef\xbb\xbf)?\s*\{\s*"(?:value|ttl)"\s*:/;
+const BYTES_TYPE = 'application/octet-stream';
 
 /** What a body may have beyond its value: names, braces, the ttl and white space. */
 const ENVELOPE_BYTES = MAX_USER_KEY_BYTES + 1024;
@@ -72,7 +72,7 @@ export const PUT: Operation<'put'> = {
       },
       responses: {
         200: ok('the value is stored', written),
-        415: problem('unsupported_media_type'),
+        415: problem('unsupported_media_type: for example a Content-Encoding, or {"value": ...} sent as text/plain'),
         422: VIOLATION,
         ...WRITE_PROBLEMS,
       },
@@ -107,9 +107,9 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
       exchange,
       isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
       (body) => {
-        const put: WrittenKey = { key: exchange.placed(early, partitionCount) };
-        if (isJson) putJson(exchange, put, body, condition);
-        else putRaw(exchange, put, { value: body, contentType, expiry: NEVER, condition });
+        const placed = exchange.placed(early, partitionCount);
+        if (isJson) putJson(exchange, placed, body, condition);
+        else putRaw(exchange, placed, { value: body, contentType, expiry: NEVER, condition });
       },
       !isJson,
     );
@@ -118,12 +118,19 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
   }
 }
 
-function putRaw(exchange: Exchange, put: WrittenKey, raw: Omit<Put, 'kind' | 'key'>): void {
-  const hint = envelopeHint(raw.contentType, raw.value);
-  write(exchange, hint === null ? put : { ...put, hint }, raw);
+function putRaw(exchange: Exchange, key: Key, raw: Omit<Put, 'kind' | 'key'>): void {
+  const type = mediaTypeOf(raw.contentType);
+  if (type !== BYTES_TYPE && isEnvelope(raw.value)) {
+    throw new CairnError(
+      'unsupported_media_type',
+      `the body is {"value": ...}, but the Content-Type ${type} would store all of it as raw bytes; ` +
+        `send application/json to store its "value". To store these bytes, send ${BYTES_TYPE}, or use the cairn command`,
+    );
+  }
+  write(exchange, key, raw);
 }
 
-function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, condition: Condition | null): void {
+function putJson(exchange: Exchange, key: Key, body: Uint8Array, condition: Condition | null): void {
   const { scanner, limits } = exchange.context;
   scanner.reset(body, 0, body.length);
   let valueStart = -1;
@@ -157,18 +164,17 @@ function putJson(exchange: Exchange, put: WrittenKey, body: Uint8Array, conditio
   }
   throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
   const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
-  write(exchange, put, { value: body.subarray(valueStart, valueEnd), contentType: '', expiry, condition });
+  write(exchange, key, { value: body.subarray(valueStart, valueEnd), contentType: '', expiry, condition });
 }
 
 /** Names each member, as a spread would take 0.4 us. */
 function write(
   exchange: Exchange,
-  written: WrittenKey,
+  key: Key,
   { value, contentType, expiry, condition }: Omit<Put, 'kind' | 'key'>,
 ): void {
-  const { key } = written;
   exchange.write({ kind: 'put', key, value, contentType, expiry, condition }, (outcome) =>
-    answerWritten(exchange, written, outcome),
+    answerWritten(exchange, key, outcome),
   );
 }
 
@@ -202,7 +208,7 @@ export function putProblem(
   { limits: { maxValueBytes }, checkJson }: CommandChecks,
 ): CairnError | null {
   const value = put.value ?? NO_BYTES;
-  const contentType = storedType(put.contentType);
+  const contentType = storedType(put.contentType, value);
   return (
     contentTypeProblem(contentType) ??
     keyLengthProblem(put.key?.length ?? 0) ??
@@ -213,15 +219,15 @@ export function putProblem(
   );
 }
 
-/** What to tell a client whose raw value was probably meant as {"value": ...}; null for others. */
-function envelopeHint(contentType: string, value: Uint8Array): string | null {
-  const first = value.length === 0 ? 0 : value[0]!;
-  if (first !== OPEN_BRACE && first > SPACE && first !== FIRST_OF_BYTE_ORDER_MARK) return null;
-  if (!MISTAKEN_TYPE.test(contentType)) return null;
-  const head = Buffer.from(value.buffer, value.byteOffset, Math.min(value.length, HEAD_BYTES)).toString('utf8');
-  if (!ENVELOPE_START.test(head)) return null;
-  return (
-    `the whole body was stored as bytes that never expire, as its Content-Type is ${mediaTypeOf(contentType)}; ` +
-    'send Content-Type: application/json to store its "value" with its "ttl"'
-  );
+/** Whether the bytes are the JSON body of a PUT. A document with other members, such as a "unit", is ordinary data. */
+function isEnvelope(body: Uint8Array): boolean {
+  const head = Buffer.from(body.buffer, body.byteOffset, Math.min(body.length, HEAD_BYTES)).toString('latin1');
+  const start = ENVELOPE_START.exec(head);
+  if (start === null) return false;
+  const json = body.subarray(start[1]?.length ?? 0);
+  if (jsonProblem(json, 0, json.length) !== null) return false;
+  const text = new JsonText(json, 1);
+  const names = text.children(0);
+  const isValue = (name: number): boolean => text.isAscii(name, 'value');
+  return names.some(isValue) && names.every((name) => isValue(name) || text.isAscii(name, 'ttl'));
 }

@@ -51,8 +51,6 @@ const BYTES_PER_DRAIN = 64 << 10;
 
 const RANGE_PATH = '/api/v1/kv/range';
 
-const hint: Schema = { ...string, description: 'a warning that `startKey` is above `endKey`, so the range is empty' };
-
 const groupPrefixes: Schema = {
   ...array({ oneOf: [string, object({ prefixBase64: string })] }),
   description:
@@ -120,12 +118,12 @@ export const RANGE: Operation<'range'> = {
           content: {
             ...json({
               oneOf: [
-                object({ items: array(item), prefixes: groupPrefixes, revision, cursor: string, hint }, [
+                object({ items: array(item), prefixes: groupPrefixes, revision, cursor: string }, [
                   'items',
                   'revision',
                 ]),
                 {
-                  ...object({ count: integer, revision, warnings: array(string), hint }, ['count', 'revision']),
+                  ...object({ count: integer, revision, warnings: array(string) }, ['count', 'revision']),
                   description: 'the number of keys in the range, returned with count=true',
                 },
               ],
@@ -234,7 +232,7 @@ async function answerPage(
     writer.ascii(`,"cursor":"${cursor}"`);
     headers += nextPageHeader(RANGE_PATH, range.parameters, cursor);
   }
-  writer.ascii(`${range.hintMember}}`);
+  writer.ascii('}');
   exchange.answer(200, headers, writer.view());
 }
 
@@ -245,7 +243,7 @@ async function answerCount(exchange: Exchange, range: RangeRequest, scan: Scan):
     if (!exchange.isOpen) return;
   }
   const headers = `application/json${exchange.context.dataHeaders(-1)}${stalenessHeader(range.isStale, scan.stalenessMs)}`;
-  exchange.answer(200, headers, `{"count":${keys},"revision":${scan.revision}${range.hintMember}}`);
+  exchange.answer(200, headers, `{"count":${keys},"revision":${scan.revision}}`);
 }
 
 /** Sends a whole range. The last line is {"done":true,"count","revision"}. */
@@ -287,7 +285,7 @@ function streamRange(
       await reserve(exchange, share, chunkBytes, MAX_PAGE_WAIT_MS);
       await scan.read(Math.min(CHUNK_ITEMS, limit - count), CHUNK_BYTES, take);
     }
-    writer.ascii(`{"done":true,"count":${count},"revision":${scan.revision}${range.hintMember}}\n`);
+    writer.ascii(`{"done":true,"count":${count},"revision":${scan.revision}}\n`);
   };
   return streamLines(exchange, writer, staleness + disposition, write, () => share.progressed(BYTES_PER_DRAIN));
 }

@@ -1,4 +1,5 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
+import { mediaTypeOf } from '../../../base/media-type.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
 import type { LogFields } from '../../../base/logger.js';
 import type { Identity } from '../../../database/access/identity.js';
@@ -18,7 +19,7 @@ import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
 import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
-import { mediaTypeOf, requireJson } from '../http/request/content-type.js';
+import { requireJson } from '../http/request/content-type.js';
 import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';

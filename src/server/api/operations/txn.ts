@@ -2,7 +2,6 @@ import { CairnError } from '../../../base/errors.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
 import { viewOf } from '../../../encoding/codec/versions.js';
-import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
 import type { Answer, Outcome, Txn } from '../../../database/commands/command.js';
 import { inList } from '../../../database/commands/evaluate-txn.js';
 import { txnOf } from '../../../database/commands/txn-codec.js';
@@ -149,7 +148,6 @@ export const TXN: Operation<'txn'> = {
               failedCompare: { ...integer, description: 'the position in `compare` of a false comparison, from 0' },
               revision,
               results: array({ oneOf: [txnResult, { type: 'null' }] }),
-              hint: { ...string, description: 'a warning that a merge patch has a name such as "$set"' },
             },
             ['succeeded', 'revision', 'results'],
           ),
@@ -174,8 +172,7 @@ export const TXN: Operation<'txn'> = {
           const txn = parseTxn(scanner, body, partitionCount);
           exchange.partition = onlyPartitionOf(txn);
           exchange.allowance?.charge(txn.compares.length + txn.success.length + txn.failure.length);
-          const hint = hintOf(txn);
-          const send = (outcome: Outcome): void => answer(exchange, outcome, hint);
+          const send = (outcome: Outcome): void => answer(exchange, outcome);
           if (exchange.idempotencyKey !== '' || !isReadOnly(txn)) exchange.write(txn, send);
           else exchange.failOn(sendReadOnlyTxn(exchange, txn, (own, done) => exchange.write(own, done), send));
         }),
@@ -209,15 +206,7 @@ function onlyPartitionOf(txn: Txn): number {
   return isWithin(txn, partition) ? partition : -1;
 }
 
-function hintOf({ success, failure }: Txn): string | null {
-  for (const operation of [...success, ...failure]) {
-    const hint = operation.kind === 'patch' && operation.format === 'merge' ? mergePatchHint(operation.patch) : null;
-    if (hint !== null) return hint;
-  }
-  return null;
-}
-
-function answer(exchange: Exchange, outcome: Outcome, hint: string | null): void {
+function answer(exchange: Exchange, outcome: Outcome): void {
   if (outcome instanceof CairnError) {
     exchange.fail(outcome);
     return;
@@ -232,9 +221,7 @@ function answer(exchange: Exchange, outcome: Outcome, hint: string | null): void
     // Only a batch has errors among its results.
     writeResult(writer, result as Answer);
   }
-  writer.ascii(failedCompare === undefined ? ']' : `],"failedCompare":${failedCompare}`);
-  if (hint === null) writer.ascii('}');
-  else writer.utf8(`,"hint":${JSON.stringify(hint)}}`);
+  writer.ascii(failedCompare === undefined ? ']}' : `],"failedCompare":${failedCompare}}`);
   exchange.answerValues(`${context.jsonHead(partition)}${revision}"`, writer.view());
 }
 

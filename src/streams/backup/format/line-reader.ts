@@ -1,5 +1,6 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../base/times.js';
+import { storedType } from '../../../database/commands/put.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
 import { isEscaped, unescaped } from '../../../encoding/import/escaped-json.js';
@@ -93,8 +94,10 @@ function putOf(members: Members): LinePut {
     throw invalidRequest('an item needs exactly one of "value" and "valueBase64"');
   }
   if (value === undefined) {
-    const contentType = members.text('contentType') ?? 'application/octet-stream';
-    return { put, bytes: members.base64('valueBase64'), contentType, ...expiry };
+    const bytes = members.base64('valueBase64');
+    // A restore is verified against the type that a node stores, which need not be the spelling in the line.
+    const type = storedType(members.text('contentType') ?? 'application/octet-stream', bytes);
+    return { put, bytes, contentType: type || 'application/json', ...expiry };
   }
   if (members.has('contentType'))
     throw invalidRequest('"contentType" is allowed only with "valueBase64", not with "value"');
@@ -130,7 +133,7 @@ function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
 }
 
 /** Widens `json`, a view of the line, by the white space around it. Returns null unless the value is escaped. */
-export function escapedValue(line: Buffer, json: Buffer): Buffer | null {
+function escapedValue(line: Buffer, json: Buffer): Buffer | null {
   const valueStart = json.byteOffset - line.byteOffset;
   const valueEnd = valueStart + json.length;
   let end = valueEnd;

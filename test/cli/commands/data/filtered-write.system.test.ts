@@ -52,6 +52,18 @@ test('patch and del change the matching keys, keep digits and expiries, and repo
   assert.equal((await cairn.count({ prefix: 'a:' })).count, 2);
 });
 
+test('an HTTP step with a failed key is an error that has the counts, and its dry run is not', async (t) => {
+  await node.client(t).batch([
+    { put: 'half:1', value: { n: 1 } },
+    { put: 'half:2', value: 2 },
+  ]);
+  const request = { prefix: 'half:', filter: {}, patch: { n: 3 } };
+  assert.match(await send('POST', 'query/patch', { ...request, dryRun: true }), /^200 .*"failed":1,/);
+  const failed =
+    /^422 .*"code":"batch_failed","matched":2,"changed":1,"skipped":0,"failed":1,"failures":\[\{"key":"half:2"/;
+  assert.match(await send('POST', 'query/patch', request), failed);
+});
+
 test('a mistake in a command, a request or a call changes nothing', async (t) => {
   const cairn = node.client(t);
   const { revision } = await cairn.put('b:1', { n: 1 });
@@ -270,7 +282,7 @@ test('unfinished keys are sent again under the same session, and only a failed c
   assert.notDeepEqual(requests[4]!.session, requests[1]!.session);
 });
 
-test('a name that looks like array elements is accepted with a warning', async (t) => {
+test('a name that looks like array elements gets a warning in a filter, and fails in a patch', async (t) => {
   const cairn = node.client(t);
   const prefix = 'warned:';
   await cairn.put('warned:1', { items: [{ n: 1 }] });
@@ -281,14 +293,7 @@ test('a name that looks like array elements is accepted with a warning', async (
   assert.match(await send('POST', 'query/delete', { ...selection, dryRun: true }), /^200.*"warnings":\["the path/);
   const { err } = await cli('del --prefix warned: --filter {"items[].n":1} --yes');
   assert.equal(err.match(/not the elements/g)?.length, 1);
-  for (const patch of [{ 'items[0]': {} }, { a: { 'tags[]': 'x' } }]) {
-    const result = await cairn.patchMany({ prefix, filter: {}, patch });
-    assert.equal(result.changed, 1);
-    assert.match(result.warnings!.join(), /as a member name/);
-  }
-  for (const target of ['--prefix warned: --filter {} --dry-run', 'warned:1']) {
-    assert.equal((await cli(`patch ${target} {"tags[]":1}`)).err.match(/as a member name/g)?.length, 1);
-  }
+  assert.match(await send('POST', 'query/patch', { prefix, filter: {}, patch: { 'items[0]': {} } }), /^422.*not paths/);
   for (const patch of [{ 'weight [kg]': 1, list: [{ 'a[]': 1 }] }, [{ op: 'add', path: '/a[]', value: 1 }]]) {
     assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).warnings, undefined);
   }

@@ -87,12 +87,15 @@ test('incr spells an array position as a query does', async (t) => {
   assert.equal((await cairn('get k -o raw')).out, '{"loc":[6,{"hours":{"9":1}}]}\n');
 });
 
-test('a patch of one key that looks like a MongoDB update is applied with a warning', async (t) => {
-  const cairn = await nodeWith(t, { k: '{}' });
-  for (const patch of ['{"$set":{"a":1}}', '{"a.b":1}', '{"n":{"$inc":1}}'])
-    assert.match((await cairn(`patch k ${patch}`)).err, /^warning: .* takes it as a literal member name/);
-  assert.equal((await cairn('get k -o raw')).out, '{"$set":{"a":1},"a.b":1,"n":{"$inc":1}}\n');
-  for (const patch of ['{"at":{"$date":1,"a.b":1}}', '[{"op":"remove","path":"/$set"}]'])
+test('a patch of one key that is a MongoDB update is refused', async (t) => {
+  const cairn = await nodeWith(t, { k: '{"a":{"b":0}}' });
+  for (const patch of ['{"$set":{"a":1}}', '{"a.b":1}', '{"n":{"$inc":1}}']) {
+    const { code, err } = await cairn(`patch k ${patch}`);
+    assert.notEqual(code, 0);
+    assert.match(err, /use a JSON patch/);
+  }
+  assert.equal((await cairn('get k -o raw')).out, '{"a":{"b":0}}\n');
+  for (const patch of ['{"at":{"$date":1,"a.b":1}}', '[{"op":"add","path":"/$set","value":1}]'])
     assert.equal((await cairn(`patch k ${patch}`)).err, '');
 });
 

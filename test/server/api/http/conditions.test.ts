@@ -62,7 +62,7 @@ test('an If-Match that can never hold says why', async (t) => {
     (await problemOf(await write(fixture, 'PUT', { 'If-Match': ifMatch })))['detail'];
   const problem = `If-Match must be a revision as a strong ETag, such as "7"; the key has revision ${revision}. `;
   assert.ok(String(await detail('"abc"')).startsWith(problem));
-  assert.equal(await detail('"0"'), await detail('"abc"'));
+  assert.match(String(await detail('"0"')), /send If-None-Match/);
 });
 
 test('a read whose If-None-Match names the revision is 304 without a body', async (t) => {

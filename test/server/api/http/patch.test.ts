@@ -126,21 +126,21 @@ test('only a merge patch creates a key; a raw value and other content types are 
   assert.equal((await problemOf(await patch(fixture, 'merge', '{"a":')))['code'], 'invalid_json');
 });
 
-test('an array sent as a merge patch replaces the value, and the response has a hint', async (t) => {
+test('a merge patch in another syntax is refused, alone and in a transaction, and changes nothing', async (t) => {
   const fixture = await startFixture(t);
+  const revision = await putText(fixture, '{"a":1}');
   const operations = '[{"path":"/b","op":"add","value":1}]';
-  for (const [format, body, key, value, hasHint] of [
-    ['merge', operations, 'a', JSON.parse(operations) as unknown, true],
-    ['merge', `\uFEFF \n${operations}`, 'a', JSON.parse(operations) as unknown, true],
-    ['merge', '[]', 'a', [], true],
-    ['merge', '{"b":[]}', 'a', { a: 1, b: [] }, false],
-    ['merge', '{}', 'a?ttl=60', { a: 1 }, false],
-    ['json', operations, 'a', { a: 1, b: 1 }, false],
-  ] as const) {
-    await putText(fixture, '{"a":1}');
-    const response = await patch(fixture, format, body, { key, headers: { Prefer: 'return=representation' } });
-    const written = (await response.json()) as { value: unknown; hint?: string };
-    assert.deepEqual(written.value, value, body);
-    assert.equal(written.hint?.includes(TYPES.json) ?? false, hasHint, body);
+  for (const body of [operations, `\uFEFF \n${operations}`, '[]', '{"a":{"$inc":1}}']) {
+    const { code, detail } = await problemOf(await patch(fixture, 'merge', body));
+    assert.equal(code, 'invalid_request', body);
+    assert.match(String(detail), /JSON patch/);
   }
+  const body = '{"success":[{"op":"patch","key":"a","patch":{"$set":{"a":2}}}]}';
+  const txn = await fixture.fetch('/api/v1/kv/txn', {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body,
+  });
+  assert.match(String((await problemOf(txn))['detail']), /update operator/);
+  assert.equal((await fixture.fetch('/api/v1/kv/a')).headers.get('etag'), `"${revision}"`);
 });

@@ -45,18 +45,27 @@ test('a raw value keeps its byte order mark', async (t) => {
   }
 });
 
-test('text that looks like {"value": ...} is stored as bytes, and its answer alone has a hint', async (t) => {
+test('the body of a JSON PUT is refused with a type that would store it as bytes', async (t) => {
   const api = await startFixture(t);
-  const hintOf = async (body: string, headers: Record<string, string> = {}): Promise<string | undefined> =>
-    ((await (await api.fetch(KEY, { method: 'PUT', headers, body })).json()) as { hint?: string }).hint;
-  for (const body of ['{"value":1,"ttl":2}', '\n{ "ttl" : 2, "value": 1}']) {
-    assert.match((await hintOf(body))!, /stored as bytes .* text\/plain; send Content-Type: application\/json/);
+  const put = (body: string, type: string): Promise<Response> =>
+    api.fetch(KEY, { method: 'PUT', headers: { 'Content-Type': type }, body });
+  for (const type of ['text/plain;charset=UTF-8', 'Text/JSON', 'application/merge-patch+json']) {
+    for (const body of ['{"value":1}', '\ufeff\n{ "ttl" : 2, "value": {"a":1}}']) {
+      const { status, detail } = await problemOf(await put(body, type));
+      assert.equal(status, 415);
+      assert.match(String(detail), /send application\/json .* application\/octet-stream/);
+    }
+  }
+  assert.equal((await api.fetch(KEY)).status, 404);
+  const others = ['', 'value', '{"ttl":1}', '{"value":1,"unit":"kg"}', '{"value":1}\n{"value":2}', '{"value": {{x}}}'];
+  for (const [body, type] of [
+    ...others.map((body) => [body, 'text/plain']),
+    ['{"value":1}', 'application/octet-stream'],
+  ]) {
+    await put(body!, type!);
     assert.equal(await (await api.fetch(KEY)).text(), body);
   }
-  assert.ok(await hintOf('{"value":1}', { 'Content-Type': 'Text/JSON', Prefer: 'return=representation' }));
-  for (const body of ['', 'value', '{"name":1}', '{"values":1}']) assert.equal(await hintOf(body), undefined);
-  assert.equal(await hintOf('{"value":1}', { 'Content-Type': 'application/octet-stream' }), undefined);
-  assert.equal(await hintOf('{"value":1}', { 'Content-Type': 'application/x-www-form-urlencoded' }), undefined);
+  await put('{"value":1}', 'application/x-www-form-urlencoded');
   assert.equal(((await (await api.fetch(KEY)).json()) as { value: unknown }).value, 1, 'what curl -d sends is JSON');
 });
 

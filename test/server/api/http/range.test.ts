@@ -39,7 +39,6 @@ test('a range is [startKey, endKey) in byte order, and prefix narrows it', async
   assert.deepEqual(keysOf(await range(fixture, 'prefix=b')), ['b', 'b!', 'ba']);
   assert.deepEqual(keysOf(await range(fixture, 'prefix=b&startKey=b!&endKey=ba')), ['b!']);
   assert.deepEqual(keysOf(await range(fixture, 'prefix=b&startKey=c')), []);
-  assert.deepEqual(keysOf(await range(fixture, 'startKey=c&endKey=a')), []);
   assert.deepEqual(keysOf(await range(fixture, 'prefix=%C3%A9')), ['é']);
   assert.deepEqual(keysOf(await range(fixture, 'prefix=b&reverse=true')), ['ba', 'b!', 'b']);
 });

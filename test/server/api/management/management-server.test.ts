@@ -255,6 +255,7 @@ test('compact answers when the compaction is done, or with its problem', async (
   compact.error = new CairnError('disk_full', 'no space for a compaction');
   assert.equal((await fetch('/api/v1/compact', { method: 'POST' })).status, 507);
   assert.equal((await fetch('/api/v1/compact')).status, 405);
+  assert.equal((await fetch('/api/v1/compact?dryRun=true', { method: 'POST' })).status, 400);
 });
 
 test('openapi.json is 3.1, resolves its references and names every operation once', async (t) => {

@@ -11,7 +11,8 @@ import { requireJson } from './content-type.js';
  *
  * The body is JSON, and loses its byte order mark, unless it `isRaw`.
  *
- * A body over `limitBytes` is answered with 413.
+ * A body over `limitBytes` is answered with 413. A raw body with a Content-Encoding is answered with 415, because
+ * whoever gets the bytes would not get the header.
  *
  * A body that arrives in one chunk is not copied. Others take room in the budget of all bodies, and
  * wait when there is none. A complete body also waits while the gate holds requests.
@@ -20,6 +21,11 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
   const { contentLength: declaredBytes, contentEncoding } = exchange.context.headers;
   if (declaredBytes > limitBytes) {
     exchange.fail(tooLarge(limitBytes, declaredBytes));
+    return;
+  }
+  if (isRaw && contentEncoding !== '') {
+    const remedy = 'send the bytes decoded, or omit the header and name their format, as in application/gzip';
+    exchange.fail(unsupportedEncoding(contentEncoding, remedy));
     return;
   }
   let collected: CollectedBody | null = null;
@@ -83,7 +89,7 @@ function run(
     use(isRaw || beginsAsUtf8(body) ? body : withoutMark(body));
   } catch (error) {
     const isCompressed = contentEncoding !== '' && error instanceof CairnError && error.code === 'invalid_json';
-    exchange.fail(isCompressed ? compressed(contentEncoding) : error);
+    exchange.fail(isCompressed ? unsupportedEncoding(contentEncoding, 'send uncompressed JSON') : error);
   }
 }
 
@@ -102,9 +108,8 @@ function withoutMark(body: Uint8Array): Uint8Array {
   throw new CairnError('invalid_json', message);
 }
 
-function compressed(contentEncoding: string): CairnError {
-  const message = `Content-Encoding "${contentEncoding}" is not supported; send uncompressed JSON`;
-  return new CairnError('unsupported_media_type', message);
+function unsupportedEncoding(contentEncoding: string, remedy: string): CairnError {
+  return new CairnError('unsupported_media_type', `Content-Encoding "${contentEncoding}" is not supported; ${remedy}`);
 }
 
 function tooLarge(limitBytes: number, found: number): CairnError {

@@ -8,10 +8,9 @@ const ENTITY_TAG = /[ \t]*(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,|$)/y;
 
 /**
  * The condition of the write whose headers the context has, or null. Tags that are no revisions
- * never match, and neither does "0". Throws `invalid_request`.
+ * never match. Throws `invalid_request`.
  */
-export function writeCondition(target: AnswerTarget): Condition | null {
-  const { context } = target;
+export function writeCondition({ context }: AnswerTarget): Condition | null {
   const { ifMatch, ifNoneMatch } = context.headers;
   if (ifMatch === '' && ifNoneMatch === '') return null;
   if (ifMatch !== '' && ifNoneMatch !== '') {
@@ -25,10 +24,10 @@ export function writeCondition(target: AnswerTarget): Condition | null {
   const revisions: Revision[] = [];
   for (const tag of entityTags(ifMatch, 'If-Match')) {
     const revision = tag.isWeak ? null : tagRevision(tag.opaque);
-    // An error names revision 0 for an absent key, so the sender probably wants the key to be
-    // absent.
-    if (revision === 0) context.mistakes.warnOnce('revisionZero', target.requestId);
-    else if (revision !== null) revisions.push(revision);
+    // An error names revision 0 for an absent key, so a loop that retries with that revision would never end.
+    if (revision === 0)
+      throw invalidRequest('If-Match: no key has revision 0; for an absent key, send If-None-Match: *');
+    if (revision !== null) revisions.push(revision);
   }
   return { revisions };
 }

@@ -1,14 +1,9 @@
 import { CairnError } from '../../../../base/errors.js';
+import { mediaTypeOf } from '../../../../base/media-type.js';
 import { MAX_CONTENT_TYPE_BYTES } from '../../../../storage/lsm/record.js';
 
 const TOKEN = "[A-Za-z0-9!#$%&'*+.^_`|~-]+";
 const MEDIA_TYPE = new RegExp(`^${TOKEN}/${TOKEN}[ \\t]*(?:;[\\x20-\\x7e]*)?$`);
-
-/** The media type in lower case, without parameters. */
-export function mediaTypeOf(contentType: string): string {
-  const semicolon = contentType.indexOf(';');
-  return (semicolon === -1 ? contentType : contentType.slice(0, semicolon)).trim().toLowerCase();
-}
 
 /** True for JSON, for a missing header, and for the type that plain `curl -d` sends. */
 export function isJsonContentType(contentType: string): boolean {

@@ -9,9 +9,10 @@ import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
 import { timeWarning } from '../../../../encoding/json/filter/time-warnings.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
+import { pointerTo } from '../../../../encoding/json/pointer.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.js';
-import { elementNameWarning, findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
+import { findUpdateSyntax, PATH_REMEDY } from '../../../../encoding/json/update-syntax.js';
 import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { ALL_KEYS } from '../../../../base/key-ranges.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
@@ -55,7 +56,7 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = 
     isDry,
     position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
-    warnings: query.cursor === null ? warningsOf(query.filter, members.get('patch')) : [],
+    warnings: query.cursor === null ? warningsOf(query.filter) : [],
   };
 }
 
@@ -69,11 +70,8 @@ function parseRunId(member: Member | undefined, scope: RunScope): string | null 
   );
 }
 
-function warningsOf(filter: FilterNode, patch: Member | undefined): string[] {
-  const patchWarning = patch === undefined ? null : elementNameWarning(patch.text, patch.value);
-  return [wildcardWarning(pathsOfFilter(filter)), timeWarning(filter), patchWarning].filter(
-    (warning) => warning !== null,
-  );
+function warningsOf(filter: FilterNode): string[] {
+  return [wildcardWarning(pathsOfFilter(filter)), timeWarning(filter)].filter((warning) => warning !== null);
 }
 
 /**
@@ -125,8 +123,13 @@ function parsePatch(members: RequestObject): FilteredWrite['change'] {
   return { kind: 'patch', format: member.isObject ? 'merge' : 'json', patch, expiry };
 }
 
+/** The matching values differ, so a dotted name is rejected even if it is no path into any of them. */
 function rejectUpdateSyntax({ text, value, where }: Member): void {
-  const mistake = findUpdateSyntax(text, value);
+  const dotted = Array.from(text.children(value), (name) => text.string(name)).find((name) => name.includes('.'));
+  const mistake =
+    dotted === undefined
+      ? findUpdateSyntax(text, value)
+      : { where: pointerTo([dotted]), found: 'a dotted path', remedy: PATH_REMEDY };
   if (mistake === null) return;
   throw invalidQuery(where + mistake.where, `expected a merge patch, found ${mistake.found}. ${mistake.remedy}`);
 }

@@ -29,8 +29,6 @@ export interface RangeRequest {
   readonly isDownload: boolean;
   /** The parameters that a cursor is bound to. */
   readonly parameters: PageParameters;
-  /** The member `hint` of the response with its comma, or ''. */
-  readonly hintMember: string;
 }
 
 /** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
@@ -44,7 +42,8 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
   let startKey = boundOf(query, 'startKey');
   // An empty `endKey` means the same as a missing one: to the end.
   let endKey = nonEmpty(boundOf(query, 'endKey'));
-  const hint = swappedBoundsHint(startKey, endKey);
+  const swapped = swappedBoundsHint(startKey, endKey);
+  if (swapped !== null) throw invalidRequest(swapped);
   if (prefix.length > 0) [startKey, endKey] = withinPrefix(prefix, startKey, endKey);
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = new PageParameters(query);
@@ -81,7 +80,6 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
     hasLimit: query.has('limit'),
     isDownload: booleanParameter(query, 'download'),
     parameters,
-    hintMember: hint === null ? '' : `,"hint":${JSON.stringify(hint)}`,
   };
 }
 

@@ -1,6 +1,5 @@
 import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import type { HttpRequest } from '../../../../ports/http.js';
-import type { Mistake } from './mistakes.js';
 
 /** uWebSockets looks a name up in 28 ns when it is given as bytes, and in 75 ns as a string. */
 export function asBytes(name: string): ArrayBuffer {
@@ -44,8 +43,6 @@ export class RequestHeaders {
    * each of them or refuses the request.
    */
   readonly toHonour: string[] = [];
-  /** What is probably wrong if the request is a write. */
-  mistake: Mistake | null = null;
   /** If one of these headers is repeated, the first value wins. Null if the request does not have the header. */
   #host: string | null = null;
   #origin: string | null = null;
@@ -110,7 +107,6 @@ export class RequestHeaders {
     this.idempotencyKey = '';
     this.wantsValue = false;
     if (this.toHonour.length > 0) this.toHonour.length = 0;
-    this.mistake = null;
     this.#host = null;
     this.#origin = null;
     this.#fetchSite = null;
@@ -120,10 +116,7 @@ export class RequestHeaders {
     this.#problem = null;
   }
 
-  /**
-   * Throws `invalid_request` when a write has several idempotency keys, or its body is a part of a
-   * value.
-   */
+  /** Throws `invalid_request` if a write has an empty condition, several idempotency keys, or a part of a value. */
   checkWrite(takesBody: boolean): void {
     if (this.#isPart && takesBody) throw invalidRequest('Content-Range is not supported; send the whole value');
     if (this.#problem !== null) throw this.#problem;
@@ -136,13 +129,11 @@ export class RequestHeaders {
         this.#host ??= value;
         break;
       case 'content-type':
-        if (this.contentType !== '') this.mistake = 'contentTypes';
         this.contentType = value;
         break;
       case 'content-encoding':
         if (value === '' || value.toLowerCase() === 'identity') break;
         this.contentEncoding = value;
-        this.mistake = 'contentEncoding';
         break;
       case 'content-range':
         this.#isPart ||= !isWholeRange(value);
@@ -179,7 +170,7 @@ export class RequestHeaders {
     if (ONLY_OF_READS.has(name)) return;
     if (value === '') {
       // An empty header usually comes from an unset variable in a client that meant to send a condition.
-      this.mistake = 'emptyHeader';
+      this.#problem = invalidRequest(`the header ${headerName(name)} is empty; give it a value, or omit it`);
       return;
     }
     this.toHonour.push(name);

@@ -9,49 +9,39 @@ import type { Exchange } from '../exchange.js';
 import { reportUnexpected } from './answer.js';
 import { beginWithKey } from './version-answer.js';
 
-export interface WrittenKey {
-  readonly key: Key;
-  /** Tells the client that the write is probably not what it wanted. */
-  readonly hint?: string;
-}
-
 /** The answer to a PUT or PATCH of one key, with the new value if the client prefers that. */
-export function answerWritten(exchange: Exchange, written: WrittenKey, outcome: Outcome): void {
+export function answerWritten(exchange: Exchange, key: Key, outcome: Outcome): void {
   if (outcome instanceof CairnError) exchange.fail(outcome);
-  else if (exchange.wantsValue) void answerValue(exchange, written, outcome.revision);
-  else answerRevision(exchange, written, outcome.revision);
+  else if (exchange.wantsValue) void answerValue(exchange, key, outcome.revision);
+  else answerRevision(exchange, key, outcome.revision);
 }
 
-function answerRevision(exchange: Exchange, { key: { bytes }, hint }: WrittenKey, revision: Revision): void {
+function answerRevision(exchange: Exchange, { bytes }: Key, revision: Revision): void {
   const { writer } = exchange.context;
   beginWithKey(writer, bytes, bytes.length);
   writer.ascii(',"revision":');
   writer.integer(revision);
-  writer.utf8(endOf(hint));
+  writer.ascii('}');
   exchange.answerRevision(revision);
 }
 
-function endOf(hint: string | undefined): string {
-  return hint === undefined ? '}' : `,"hint":${JSON.stringify(hint)}}`;
-}
-
 /** The write has succeeded. If its value can't be read, the response omits the value, which RFC 7240 allows. */
-async function answerValue(exchange: Exchange, written: WrittenKey, revision: Revision): Promise<void> {
-  const version = await valueAt(exchange, written.key, revision).catch((error: unknown) => {
+async function answerValue(exchange: Exchange, key: Key, revision: Revision): Promise<void> {
+  const version = await valueAt(exchange, key, revision).catch((error: unknown) => {
     reportUnexpected(exchange, error);
     exchange.reportParts([asCairnError(error)]);
     return null;
   });
   if (version === null) {
-    answerRevision(exchange, written, revision);
+    answerRevision(exchange, key, revision);
     return;
   }
   const { context, partition } = exchange;
   const { writer } = context;
-  beginWithKey(writer, written.key.bytes, written.key.bytes.length);
+  beginWithKey(writer, key.bytes, key.bytes.length);
   writer.ascii(',');
   writeVersionMembers(writer, viewOf(version));
-  writer.utf8(endOf(written.hint));
+  writer.ascii('}');
   const applied = '\r\nPreference-Applied: return=representation';
   exchange.answer(200, `${context.jsonHead(partition)}${revision}"${applied}`, writer.view());
 }

@@ -44,7 +44,7 @@ export class Accepted {
 /**
  * These calls lead to the same state when they are repeated, so they need no idempotency record.
  */
-export const IDEMPOTENT = { right: 'admin', ignoresQuery: true, ignoresIdempotencyKey: true } as const;
+export const IDEMPOTENT = { right: 'admin', ignoresIdempotencyKey: true } as const;
 
 const NO_MEMBERS = /^\s*(?:\{\s*\}\s*)?$/;
 
