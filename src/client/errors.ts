@@ -1,5 +1,6 @@
 import { inspect, type InspectOptions } from 'node:util';
 import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../base/errors.js';
+import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { IndexDefinitionJson } from '../base/query-json.js';
 import { shareAcrossCopies } from './class-identity.js';
 import type { BatchResult } from './results.js';
@@ -91,6 +92,16 @@ export class BatchError extends ClientError {
   }
 }
 
+/** `patchMany` or `deleteMany` has run to its end, but some keys were rejected. The others were written. */
+export class FilteredWriteError extends ClientError {
+  override readonly name = 'FilteredWriteError';
+
+  /** The counts of the run, and the first keys that have failed. */
+  get result(): FilteredWriteResult {
+    return this.extra as unknown as FilteredWriteResult;
+  }
+}
+
 /** The patch can't be applied to the value. `extra.path` is the path at which it failed. */
 export class PatchError extends ClientError {
   override readonly name = 'PatchError';
@@ -173,6 +184,7 @@ shareAcrossCopies({
   DeadlineError,
   InvalidRequestError,
   BatchError,
+  FilteredWriteError,
   PatchError,
   SchemaError,
   QueryError,

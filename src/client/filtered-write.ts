@@ -14,7 +14,7 @@ import {
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './connection/channel.js';
 import { CALL_OPTIONS, copyOptions } from './check-options.js';
-import { asPartial, ClientError, unavailable } from './errors.js';
+import { asPartial, ClientError, FilteredWriteError, unavailable } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
@@ -73,7 +73,6 @@ class FilteredWriteRun {
         if (this.#calls.isClosed) throw closedError();
         cursor = await this.#calls.whileUnderWay(dryRun === true ? this.#wholeStep(cursor) : this.#step(cursor));
       } while (cursor !== undefined);
-      return this.#total;
     } catch (error) {
       const isUnknown = error instanceof ClientError && error.outcome === 'unknown';
       if (isUnknown || this.#hasLostWrites) {
@@ -82,6 +81,9 @@ class FilteredWriteRun {
       }
       throw this.#total.changed > 0 || this.#total.mayHaveChangedMore ? asPartial(error) : error;
     }
+    // A dry run is not meant to write, so the keys that would fail are its result.
+    if (this.#total.failed > 0 && dryRun !== true) throw failedKeys(this.#total);
+    return this.#total;
   }
 
   /** Returns the cursor of the next step. */
@@ -151,6 +153,15 @@ class FilteredWriteRun {
     };
     return this.#calls.unary(callOptionsOf(this.#calls, this.#options), this.#calls.pool, request, true);
   }
+}
+
+function failedKeys(total: FilteredWriteResult): FilteredWriteError {
+  const { matched, changed, failed, failures } = total;
+  const first = failures.slice(0, 1).map(({ key, message }) => `. The key ${JSON.stringify(key)}: ${message}`);
+  const counts = `${failed} of ${matched} matching keys failed, and ${changed} others were written`;
+  const message = `${counts}; the error's \`result\` has the counts and the failures${first.join()}`;
+  const outcome = changed > 0 || total.mayHaveChangedMore ? 'unknown' : 'refused';
+  return new FilteredWriteError('batch_failed', message, outcome, { extra: total });
 }
 
 function requireSelection(channel: Channel): void {

@@ -1,6 +1,6 @@
 // `cairn patch --filter` and `cairn del --filter`: count the matching keys, ask for confirmation, and change them.
 
-import { ClientError } from '../../../client/errors.js';
+import { ClientError, FilteredWriteError } from '../../../client/errors.js';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.js';
 import { changedText, ZERO_TOTALS } from '../../../client/management/filtered-write-totals.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
@@ -64,6 +64,7 @@ export async function runFilteredWrite(
     const result = await send({ onProgress, ...(runId && { runId }) })
       .finally(() => progress.stop())
       .catch((error: unknown) => {
+        if (error instanceof FilteredWriteError) return error.result;
         listFailures(terminal, reached);
         // A cancelled step reports no counts.
         if (!(error instanceof ClientError)) reached = { ...reached, mayHaveChangedMore: true };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { CairnClient, type FilteredWriteResult } from '../../../../src/client/index.js';
+import { CairnClient, FilteredWriteError, type FilteredWriteResult } from '../../../../src/client/index.js';
 import {
   decodeRequest,
   encodeResponseFrame,
@@ -62,6 +62,28 @@ test('an HTTP step with a failed key is an error that has the counts, and its dr
   const failed =
     /^422 .*"code":"batch_failed","matched":2,"changed":1,"skipped":0,"failed":1,"failures":\[\{"key":"half:2"/;
   assert.match(await send('POST', 'query/patch', request), failed);
+});
+
+test('patchMany throws with its counts if a key has failed, and a dry run reports such keys', async (t) => {
+  const cairn = node.client(t);
+  await cairn.batch([
+    { put: 'failing:1', value: { n: 1 } },
+    { put: 'failing:2', value: 5 },
+  ]);
+  const change = { prefix: 'failing:', filter: {}, patch: { n: 2 } };
+  assert.equal((await cairn.patchMany({ ...change, dryRun: true })).failed, 1);
+  await assert.rejects(cairn.patchMany(change), (error) => {
+    assert.ok(error instanceof FilteredWriteError);
+    assert.match(error.message, /^1 of 2 matching keys failed, and 1 others were written.*"failing:2"/);
+    const { changed, failures } = error.result;
+    assert.deepEqual([error.outcome, changed, failures[0]!.code], ['unknown', 1, 'patch_failed']);
+    return true;
+  });
+  await assert.rejects(cairn.patchMany({ ...change, prefix: 'failing:2' }), {
+    code: 'batch_failed',
+    outcome: 'refused',
+  });
+  await cairn.deleteRange({ prefix: 'failing:' });
 });
 
 test('a mistake in a command, a request or a call changes nothing', async (t) => {
