@@ -71,7 +71,7 @@ export class Calls {
     }
     const pool = {
       endpoints,
-      cluster: new KnownCluster(options.sameCluster === true),
+      cluster: new KnownCluster(options.sameCluster !== false),
       mayChangeCluster: false,
       token: options.token,
       clientName: options.clientName ?? 'cairn-kv',

@@ -50,9 +50,9 @@ export interface ClientOptions<GivenToken extends Token = any> {
   /** Every call checks its arguments, so this option is not needed. `false` is refused. */
   readonly strict?: true;
   /**
-   * The client prefers the cluster that it connected to first. If only another cluster responds, the client warns and
-   * switches to that cluster, and its watches and locks end. With `sameCluster: true`, calls fail with `unavailable`
-   * instead. Mirrors and promoted standbys are treated as the same cluster.
+   * The client stays in the cluster that it connected to first. If only another cluster responds, calls fail with
+   * `unavailable`. With false, the client warns and switches to that cluster, and its watches and locks end. Mirrors and
+   * promoted standbys are treated as the same cluster. Default: true.
    */
   readonly sameCluster?: boolean;
   /**

@@ -78,8 +78,8 @@ export class FirstChannel {
     if (learnedIn !== undefined) return this.#memberConnected(channel, index, learnedIn);
     if (cluster.has(channel.server)) return this.#keep({ channel, index });
     if (mayChangeCluster) this.#fallback ??= { channel, index };
-    const problem = `${cluster.describeOther(channel)}, and the client's option sameCluster forbids switching clusters`;
-    this.#failed(unavailable(problem));
+    const remedy = 'If the cluster was replaced on purpose, create a new client, which accepts it';
+    this.#failed(unavailable(`${cluster.describeOther(channel)}. ${remedy}`));
   }
 
   #memberConnected(channel: Channel, index: number, learnedIn: string): void {

@@ -6,7 +6,7 @@ import type { Channel, ServerHello } from './channel.js';
 import { HistoryGoneError } from '../errors.js';
 
 export class KnownCluster {
-  /** True with the option `sameCluster`: the client never switches to another cluster. */
+  /** Only with `sameCluster: false` may the client switch to another cluster. */
   readonly isRequired: boolean;
   #server: ServerHello | null = null;
   #left = new AbortController();
@@ -59,9 +59,7 @@ export class KnownCluster {
       return;
     }
     const message = this.describeOther(channel);
-    const detail =
-      'The client continues with the new cluster, and its watches and locks end. Set `sameCluster: ' +
-      'true` to prevent this.';
+    const detail = 'Because of `sameCluster: false`, the client continues there, and its watches and locks end.';
     process.emitWarning(message, { type: 'CairnWarning', code: 'CAIRN_OTHER_CLUSTER', detail });
     const left = this.#left;
     this.#server = server;

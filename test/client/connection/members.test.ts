@@ -273,10 +273,10 @@ test('a member that rejects the token ends the call', async () => {
   await assert.rejects(world.call(), AuthError);
 });
 
-test('an endpoint that is pointed at another cluster moves the client there, unless it has sameCluster', async (t) => {
+test('an endpoint that is pointed at another cluster moves the client there only with `sameCluster: false`', async (t) => {
   const codes = warningCodes(t);
   for (const sameCluster of [false, true]) {
-    const world = new World({ sameCluster });
+    const world = new World(sameCluster ? {} : { sameCluster });
     await world.call();
     world.network.crashHost('n1');
     world.strangers.add('n1');

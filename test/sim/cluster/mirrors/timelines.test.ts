@@ -225,7 +225,7 @@ test('a client prefers a promoted standby to another cluster, and its watch goes
     other.kill('exit');
     const watches = [
       await watchWith(world, clientOf(world, sites)),
-      await watchWith(world, clientOf(world, sites, { sameCluster: true })),
+      await watchWith(world, clientOf(world, sites, { sameCluster: false })),
     ];
     await world.run(other.start());
     await world.promote();
@@ -249,21 +249,21 @@ test('a new client accepts the endpoints of a source and its mirror, but not tho
     other.cluster.stopAll();
   }));
 
-test('in another cluster a client warns and ends its watches and locks, or refuses with sameCluster', (t) =>
+test('a client refuses another cluster, or with `sameCluster: false` warns and ends its watches and locks', (t) =>
   staged({}, async (world) => {
     const warned = t.mock.method(process, 'emitWarning', () => {});
     const other = await otherCluster(world);
     other.kill('exit');
-    const usual = clientOf(world, [world.a, other]);
-    const bound = clientOf(world, [world.a, other], { sameCluster: true, deadlineMs: 2000 });
-    const watch = await watchWith(world, usual);
-    const { value: lock } = await world.run(usual.elect('chief', 1, { ttlSeconds: 600 }).next());
+    const moving = clientOf(world, [world.a, other], { sameCluster: false });
+    const bound = clientOf(world, [world.a, other], { deadlineMs: 2000 });
+    const watch = await watchWith(world, moving);
+    const { value: lock } = await world.run(moving.elect('chief', 1, { ttlSeconds: 600 }).next());
     await world.run(bound.connect());
     await world.run(other.start());
     world.a.kill('exit');
 
-    await assert.rejects(world.run(bound.put('a/order', 1)), /belongs to another cluster/);
-    assert.equal(await world.run(usual.get('a/order')), null);
+    await assert.rejects(world.run(bound.put('a/order', 1)), /belongs to another cluster.*create a new client/);
+    assert.equal(await world.run(moving.get('a/order')), null);
     assert.match(watch.error!.message, /another cluster/);
     assert.match((lock!.signal.reason as Error).message, /another cluster/);
     assert.equal(warned.mock.callCount(), 1);
