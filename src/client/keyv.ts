@@ -8,9 +8,9 @@
  * - Keyv 6 passes `app::key`, provided that the store has no property `namespace`. It then clears a
  *   namespace through `iterator`, so several Keyv objects can share a store.
  *
- * Earlier releases stored the last two kinds as `key`: the legacy key. The adapter reads it, but
- * never changes it, as it may be another program's. A write leaves a tombstone in the namespace
- * instead, which hides the legacy value from then on.
+ * Earlier releases stored the last two kinds as `key`: the legacy key. With `legacyKeys` the adapter
+ * reads it, but never changes it, as it may be another program's. A write leaves a tombstone in the
+ * namespace instead, which hides the legacy value from then on.
  */
 import { revisionToMs } from '../base/times.js';
 import { NodeClock } from '../platform/node-clock.js';
@@ -41,8 +41,8 @@ interface KeyvEntry {
 
 export interface KeyvCairnOptions {
   /**
-   * Whether to look for keys that earlier releases stored without their namespace. False saves one read for each cache
-   * miss and each write. Default: true.
+   * Whether to look for keys that earlier releases stored without their namespace. The adapter cannot tell them from
+   * the keys of other programs that have the same form. Default: false.
    */
   readonly legacyKeys?: boolean;
 }
@@ -75,10 +75,9 @@ export class KeyvCairn {
   readonly #listeners: ((error: unknown) => void)[] = [];
   /** The namespaces of the Keyv 5 objects that took this store before the last one; '' for none. */
   readonly #earlierNamespaces = new Set<string>();
-  #hasWarned = false;
 
   /** Takes a client that the program has, or the options for a new one. */
-  constructor(connection: CairnClient | ClientOptions<Token>, { legacyKeys = true }: KeyvCairnOptions = {}) {
+  constructor(connection: CairnClient | ClientOptions<Token>, { legacyKeys = false }: KeyvCairnOptions = {}) {
     const isClient = connection instanceof CairnClient;
     this.#isOwnClient = !isClient;
     this.#client = isClient ? connection : new CairnClient({ maxBackoffMs: MAX_BACKOFF_MS, ...connection });
@@ -175,13 +174,13 @@ export class KeyvCairn {
 
   /** Deletes all keys of the namespace. */
   async clear(): Promise<void> {
-    const problem = this.#sharingProblem();
-    if (problem !== null) throw new Error(problem);
+    this.#refuseSharing();
     const keys = keysOf(this.namespace);
     await this.#call((call) => this.#client.deleteRange({ ...call, ...keys }));
   }
 
   async *iterator(namespace = this.namespace): AsyncGenerator<[key: string, value: string], void, undefined> {
+    this.#refuseSharing();
     const keys = keysOf(namespace);
     const added = `${namespace}${LONG_SEPARATOR}`;
     // Only this ping has the outage guard. The pages do not, because the program may pause between them.
@@ -211,10 +210,8 @@ export class KeyvCairn {
     if (!namespace || name.startsWith(namespace + SEPARATOR) || this.#isOfEarlierNamespace(name)) {
       return { key: name, legacy: null };
     }
-    this.#warnIfShared();
-    // With the last namespace, each new Keyv object would move the keys of the others.
-    const [first = namespace] = this.#earlierNamespaces;
-    return { key: first + LONG_SEPARATOR + name, legacy: { key: name, namespace: first } };
+    this.#refuseSharing();
+    return { key: namespace + LONG_SEPARATOR + name, legacy: { key: name, namespace } };
   }
 
   #isOfEarlierNamespace(name: string): boolean {
@@ -224,24 +221,16 @@ export class KeyvCairn {
     return this.#earlierNamespaces.has('');
   }
 
-  /** Keyv 5 does not say which of its objects calls. */
-  #sharingProblem(): string | null {
+  /** Keyv 5 does not say which of its objects calls, so only a key with its prefix names the namespace. */
+  #refuseSharing(): void {
     const own = this.namespace ?? '';
     for (const other of this.#earlierNamespaces) {
       if (other === own) continue;
-      return (
+      throw new Error(
         `expected one namespace for this KeyvCairn, found ${JSON.stringify(other)} and ${JSON.stringify(own)}; ` +
-        'give each Keyv a KeyvCairn of its own, which can share one CairnClient'
+          'give each Keyv a KeyvCairn of its own, which can share one CairnClient',
       );
     }
-    return null;
-  }
-
-  #warnIfShared(): void {
-    const problem = this.#hasWarned ? null : this.#sharingProblem();
-    if (problem === null) return;
-    this.#hasWarned = true;
-    process.emitWarning(`cairn-kv: with useKeyPrefix false, namespaces share their keys: ${problem}`);
   }
 
   async #read(name: string): Promise<string | undefined> {

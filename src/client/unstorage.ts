@@ -53,8 +53,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
   const client = new CairnClient(connection);
   const disposed = new AbortController();
   const read = (key: string): Promise<RawEntry | null> => client.getRaw(prefix + key);
-  // A ttl that Nitro takes from a variable is text.
-  const expiry = (item?: ItemOptions): PutOptions => putTtlOf(Number(item?.ttl ?? usualTtl));
+  const expiry = (item?: ItemOptions): PutOptions => putTtlOf(secondsOf(item?.ttl ?? usualTtl));
   return {
     name: 'cairn',
     options,
@@ -65,7 +64,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
       return entry === null ? null : entryText(entry);
     },
     getItemRaw: async (key) => (await read(key))?.bytes ?? null,
-    setItem: (key, value, item) => putText(client, prefix + key, value, expiry(item)),
+    setItem: async (key, value, item) => putText(client, prefix + key, value, expiry(item)),
     async setItemRaw(key, value, item) {
       if (typeof value === 'string') await putText(client, prefix + key, value, expiry(item));
       else await client.put(prefix + key, value, expiry(item));
@@ -96,6 +95,13 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
     },
     watch: (onChange) => watch(client, prefix, onChange, disposed.signal),
   };
+}
+
+/** A ttl that Nitro takes from a variable is text. Text such as "1h" must not mean that the item never expires. */
+function secondsOf(ttl: unknown): number {
+  const seconds = Number(ttl ?? 0);
+  if (typeof ttl !== 'string' || !Number.isNaN(seconds)) return seconds;
+  throw new TypeError(`ttl: expected a number of seconds, such as 3600, found ${JSON.stringify(ttl)}`);
 }
 
 /** Reports changes until the returned function is called, or the storage is disposed of. */

@@ -73,11 +73,11 @@ for (const [kind, open] of Object.entries(KINDS)) {
     for (const other of [b, ...others] as AnyKeyv[]) assert.equal(await other.get('k'), 'other');
   });
 
-  test(`${kind}: what earlier releases stored is found, and does not come back`, async () => {
-    const keyv = open(new KeyvCairn(client), 'a');
+  test(`${kind}: what earlier releases stored is found with legacyKeys, and does not come back`, async () => {
+    const keyv = open(new KeyvCairn(client, { legacyKeys: true }), 'a');
     for (const key of ['x', 'y']) await client.put(isPrefixed ? `a:${key}` : key, { value: 'old' });
     assert.deepEqual([await keyv.get('x'), await keyv.has('y')], ['old', true]);
-    assert.equal(await open(new KeyvCairn(client, { legacyKeys: false }), 'a').has('x'), isPrefixed);
+    assert.equal(await open(new KeyvCairn(client), 'a').has('x'), isPrefixed);
     assert.equal(await keyv.delete('x'), true);
     assert.equal(await keyv.get('x'), undefined);
     await keyv.set('y', 'new');
@@ -88,7 +88,7 @@ for (const [kind, open] of Object.entries(KINDS)) {
   });
 
   test(`${kind}: a key outside the namespace stays, also if it looks like one of Keyv`, async () => {
-    const keyv = open(new KeyvCairn(client), 'a');
+    const keyv = open(new KeyvCairn(client, { legacyKeys: true }), 'a');
     await client.put('limit', { value: 5 }, { ttlSeconds: 600 });
     const before = await client.get('limit');
     await keyv.set('limit', 1);
@@ -100,7 +100,7 @@ for (const [kind, open] of Object.entries(KINDS)) {
   });
 
   test(`${kind}: the keys of other programs are neither read nor deleted`, async () => {
-    const keyv = open(new KeyvCairn(client), 'a');
+    const keyv = open(new KeyvCairn(client, { legacyKeys: true }), 'a');
     await client.put('price', { value: 5, currency: 'EUR' });
     assert.equal(await keyv.get('price'), undefined);
     await keyv.set('price', 1);
@@ -139,25 +139,22 @@ for (const [kind, open] of Object.entries(KINDS)) {
   });
 }
 
-test('Keyv 5: a store with two namespaces refuses clear(), which does not say whose it is', async () => {
+test('Keyv 5: a store with two namespaces refuses clear() and iterator(), which do not say whose they are', async () => {
   const store = new KeyvCairn(client);
   const [a, b] = ['a', 'b'].map((namespace) => new Keyv5(store, { namespace, throwOnErrors: true }));
   await Promise.all([a!.set('k', 1), b!.set('k', 2)]);
   const refusal = /expected one namespace for this KeyvCairn, found "a" and "b"; give each/;
   await assert.rejects(a!.clear(), refusal);
+  await assert.rejects(all((a as AnyKeyv).iterator()), refusal);
   assert.deepEqual([await a!.get('k'), await b!.get('k')], [1, 2]);
 });
 
-test('Keyv 5 without its prefix: a second namespace on a store moves no key, and causes one warning', async (t) => {
-  const warn = t.mock.method(process, 'emitWarning', () => undefined);
+test('Keyv 5 without its prefix: a store with two namespaces refuses every key', async () => {
   const store = new KeyvCairn(client);
   const open = (namespace: string): Keyv5 => new Keyv5(store, { namespace, useKeyPrefix: false, throwOnErrors: true });
-  const a = open('a');
-  await a.set('x', 1);
-  const b = open('b');
-  await b.set('y', 2);
-  assert.deepEqual([await a.get('x'), await b.get('y'), await a.delete('x')], [1, 2, true]);
-  assert.equal(warn.mock.callCount(), 1);
+  await open('a').set('x', 1);
+  assert.equal(await open('a').get('x'), 1);
+  await assert.rejects(open('b').get('x'), /give each Keyv a KeyvCairn of its own/);
 });
 
 test('Keyv 6: namespaces share a store, and deleteMany answers for each key', async () => {

@@ -114,7 +114,7 @@ test('the options that Nitro passes are taken, and misspelt ones are refused', a
   assert.throws(() => cairnDriver({ ...mount, tokn: 'a' } as never), /found "tokn"/);
 });
 
-test('every ttl is taken', async (t) => {
+test('every ttl is taken, except text that is no number', async (t) => {
   const { storage } = await started(t);
   for (const set of [storage.setItem<number>, storage.setItemRaw<number>]) {
     for (const ttl of [0, -1, null, undefined, Number.NaN, 1e12, Infinity, 60.0005, '60']) {
@@ -122,6 +122,7 @@ test('every ttl is taken', async (t) => {
       const { size, expiresAt } = await storage.getMeta('a');
       assert.deepEqual([size, expiresAt !== undefined], [1, Math.floor(Number(ttl)) === 60], String(ttl));
     }
+    await assert.rejects(set('a', 1, { ttl: '1h' }), /expected a number of seconds/);
     await set('a', 1, { ttl: 0.0001 });
     await until('the item expires', async () => !(await storage.hasItem('a')));
   }
