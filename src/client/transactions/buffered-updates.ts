@@ -19,14 +19,21 @@ export type Update = { readonly ttlSeconds?: number } & (
 const MAX_VALUE_BYTES = 64 << 20;
 
 /** Returns what a read finds after the update. Throws the error with which the node would reject the commit. */
-export function updatedEntry(entry: RawEntry | null, update: Update): RawEntry {
+export function updatedEntry(entry: RawEntry | null, update: Update, nowMs: number): RawEntry {
+  const { ttlSeconds } = update;
   try {
-    if ('patch' in update) return patchedEntry(entry, update.changes, update.ttlSeconds);
+    if ('patch' in update) return withTtl(patchedEntry(entry, update.changes, ttlSeconds), ttlSeconds, nowMs);
     const found = entry && { value: entry.bytes, contentType: wireType(entry.contentType) };
-    return withBytes(entry, incrementedValue(update, found, MAX_VALUE_BYTES).value);
+    const incremented = withBytes(entry, incrementedValue(update, found, MAX_VALUE_BYTES).value);
+    return entry === null ? withTtl(incremented, ttlSeconds, nowMs) : incremented;
   } catch (error) {
     throw clientError(errorOrThrow(error));
   }
+}
+
+/** A ttl begins only at the commit. A read shows the end that the ttl would have after a commit at this moment. */
+export function withTtl(entry: RawEntry, ttlSeconds: number | undefined, nowMs: number): RawEntry {
+  return ttlSeconds ? { ...entry, expiresAt: new Date(nowMs + ttlSeconds * 1000) } : entry;
 }
 
 function patchedEntry(entry: RawEntry | null, changes: Uint8Array, ttlSeconds: number | undefined): RawEntry {
@@ -44,7 +51,6 @@ function patchedEntry(entry: RawEntry | null, changes: Uint8Array, ttlSeconds: n
       `only JSON values can be patched, but this value has the type ${entry.contentType}`,
     );
   }
-  // A new ttl begins only at the commit, so its end is not known yet.
   return withBytes(ttlSeconds === undefined ? entry : null, patch.apply(entry.bytes, MAX_VALUE_BYTES));
 }
 

@@ -6,7 +6,7 @@ import { rangeText } from '../../base/key-text.js';
 import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import { updatedEntry, type Update } from './buffered-updates.js';
+import { updatedEntry, withTtl, type Update } from './buffered-updates.js';
 import { CALL_OPTIONS, checkedCopy, checkMembers } from '../check-options.js';
 import { counterPointer } from '../counters.js';
 import { ClientError, clientError, ConflictError, HistoryGoneError, InvalidRequestError } from '../errors.js';
@@ -96,6 +96,7 @@ interface Replacement {
   readonly operation: BatchOperation;
   /** What a later read of this transaction finds. */
   readonly entry: RawEntry | null;
+  readonly ttlSeconds?: number | undefined;
 }
 
 /** The writes to one key. */
@@ -227,7 +228,7 @@ export class TransactionAttempt implements Transaction {
     if (Object.hasOwn(given ?? {}, 'filter')) throw noQueries('a filter');
     const options = checkedCopy(given, CALL_OPTIONS.transactionRange);
     const bounds = this.#calls.boundsOf(options);
-    const writes = this.#writesIn(bounds).map(asOfNow);
+    const writes = this.#writesIn(bounds).map((write) => asOfNow(write, this.#clock));
     const range = new TransactionRange(bounds, writes, options.reverse === true, options.limit ?? Infinity);
     this.#ranges.push(range);
     return this.#scan<T>(range, options, this.#tagOf(tagOfRange(bounds)));
@@ -265,11 +266,11 @@ export class TransactionAttempt implements Transaction {
   }
 
   #put(key: Key, content: Pick<RawEntry, 'bytes' | 'contentType'>, options: TransactionPutOptions): void {
-    const { expiresAt } = options;
+    const { expiresAt, ttlSeconds } = options;
     const put = this.#writableKey(key);
     const expiry = expiresAt && { expiresAt: new Date(expiresAt) };
     const entry = { ...content, revision: 0, ...expiry };
-    this.#replace(put, { operation: { put, ...content, ...options, ...expiry }, entry });
+    this.#replace(put, { operation: { put, ...content, ...options, ...expiry }, entry, ttlSeconds });
   }
 
   patch(key: Key, patch: object, options: TransactionPatchOptions = NO_OPTIONS): void {
@@ -336,7 +337,7 @@ export class TransactionAttempt implements Transaction {
     }
     if (unread.size > 0) await this.#read([...unread.values()]);
     return wanted.map(({ name, replacement, updates }) =>
-      entryAfter((replacement ?? this.#reads.get(name)!).entry, updates),
+      entryAfter(replacement ?? this.#reads.get(name)!, updates, this.#clock.wallMs()),
     );
   }
 
@@ -490,16 +491,21 @@ function revisionOf(entry: RawEntry | null | undefined): number {
 }
 
 /** Returns a copy, as the caller may change the bytes and the date that it gets. */
-function entryAfter(before: RawEntry | null, updates: readonly Update[]): RawEntry | null {
-  const entry = updates.reduce<RawEntry | null>(updatedEntry, before);
+function entryAfter(
+  before: Omit<Replacement, 'operation'>,
+  updates: readonly Update[],
+  nowMs: number,
+): RawEntry | null {
+  let entry = before.entry && withTtl(before.entry, before.ttlSeconds, nowMs);
+  for (const update of updates) entry = updatedEntry(entry, update, nowMs);
   if (entry === null) return null;
   return { ...entry, bytes: copyBytes(entry.bytes), ...(entry.expiresAt && { expiresAt: new Date(entry.expiresAt) }) };
 }
 
 /** Leaves out the updates that the function makes later. */
-function asOfNow({ key, replacement, updates }: Write): OwnWrite {
+function asOfNow({ key, replacement, updates }: Write, clock: Clock): OwnWrite {
   const earlier = updates.slice();
-  return { key, apply: (stored) => entryAfter(replacement === null ? stored : replacement.entry, earlier) };
+  return { key, apply: (stored) => entryAfter(replacement ?? { entry: stored }, earlier, clock.wallMs()) };
 }
 
 function leavesValue(write: Write | undefined): boolean {

@@ -6,7 +6,10 @@ import type { Entry, RangeItem, RawEntry } from '../results.js';
  * transaction's own writes. Writes are buffered, and commit when the function returns.
  */
 export interface Transaction {
-  /** Works like `get` of the client. The revision of a value that this transaction has put is 0. */
+  /**
+   * Works like `get` of the client. A value that this transaction has put has the revision 0. A ttl that it has set
+   * appears as `expiresAt`, counted from now on the client's clock.
+   */
   get<T = unknown>(key: Key): Promise<Entry<T> | null>;
   /** Works like `get`, but returns the stored bytes. */
   getRaw(key: Key): Promise<RawEntry | null>;
