@@ -11,7 +11,7 @@ const CONFUSES_NAMES = confusesNames();
 export function parseJsonText(text: string): unknown {
   const value: unknown = JSON.parse(text);
   const isDoubtful = CONFUSES_NAMES && text.includes('\\') && ESCAPED_NAME.test(text) && hasBackslashInName(value);
-  return isDoubtful ? parseTokens(text) : value;
+  return isDoubtful ? parseTokens(text, JSON.parse) : value;
 }
 
 function confusesNames(): boolean {
@@ -30,8 +30,8 @@ function hasBackslashInName(value: unknown): boolean {
   return false;
 }
 
-/** Builds the objects and arrays of a valid text, and leaves only strings and other scalars to `JSON.parse`. */
-function parseTokens(text: string): unknown {
+/** Builds the objects and arrays of a valid text, and leaves strings and other scalars to `parseScalar`. */
+export function parseTokens(text: string, parseScalar: (token: string) => unknown): unknown {
   const enclosing: unknown[][] = [];
   // The elements of the innermost open array, or the names and values of the innermost open object.
   let parts: unknown[] = [];
@@ -47,7 +47,7 @@ function parseTokens(text: string): unknown {
       parts.push(container);
     } else {
       if (token === '"') TOKEN.lastIndex = endOfString(text, match.index);
-      parts.push(JSON.parse(text.slice(match.index, TOKEN.lastIndex)));
+      parts.push(parseScalar(text.slice(match.index, TOKEN.lastIndex)));
     }
   }
   return parts[0];

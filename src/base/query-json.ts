@@ -56,14 +56,15 @@ export interface PlanJson {
   readonly isPartial?: boolean;
 }
 
-export interface GroupJson {
-  readonly by: readonly FilterOperand[];
+/** `More` are further types into which the client parses numbers. */
+export interface GroupJson<More = never> {
+  readonly by: readonly (FilterOperand | More)[];
   readonly count: number;
-  readonly values: Readonly<Record<string, number | string | null>>;
+  readonly values: Readonly<Record<string, number | string | null | More>>;
 }
 
-export interface GroupsJson {
-  readonly groups: readonly GroupJson[];
+export interface GroupsJson<More = never> {
+  readonly groups: readonly GroupJson<More>[];
   readonly revision: number;
   readonly plan: PlanJson;
   /** Probable mistakes in the request. Absent if there are none. */

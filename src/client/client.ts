@@ -4,7 +4,7 @@
 // idempotent: it has a session slot by which a node recognises it.
 
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
-import type { ExplanationJson, GroupsJson, IndexDefinitionJson, IndexJson } from '../base/query-json.js';
+import type { ExplanationJson, IndexDefinitionJson, IndexJson } from '../base/query-json.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { sendBatch, throwIfFailed } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
@@ -72,6 +72,7 @@ import type { ClientPorts } from './client-ports.js';
 import { deleteMany, patchMany } from './filtered-write.js';
 import type {
   AggregateOptions,
+  AggregateResult,
   DeleteManyOptions,
   FilteredCountOptions,
   KeyItem,
@@ -143,8 +144,8 @@ export class BinaryClient {
   }
 
   /**
-   * Returns the entry of a key, or null if the key does not exist. A JSON value is parsed. A value of another content
-   * type is returned as a Uint8Array.
+   * Returns the entry of a key, or null if the key does not exist. A JSON value is parsed, and an integer that a number
+   * would change becomes a bigint. A value of another content type is returned as a Uint8Array.
    *
    * @example
    * const entry = await cairn.get<User>('user:1'); // { value: { name: 'Ada' }, revision: ... }
@@ -512,9 +513,9 @@ export class BinaryClient {
    * const { groups } = await cairn.aggregate({ prefix: 'order:', groupBy: ['status'], compute });
    * // [{ by: ['open'], count: 2, values: { revenue: 20.3 } }, ...]
    */
-  async aggregate(options: AggregateOptions): Promise<GroupsJson & { readonly stalenessMs?: number }> {
+  async aggregate(options: AggregateOptions): Promise<AggregateResult & { readonly stalenessMs?: number }> {
     const { json, stalenessMs } = await aggregateAnswer(this.#calls, options);
-    return { ...(parseJson(json) as GroupsJson), ...(stalenessMs > 0 && { stalenessMs }) };
+    return { ...(parseJson(json) as AggregateResult), ...(stalenessMs > 0 && { stalenessMs }) };
   }
 
   /** Works like `aggregate`, but returns the result as JSON text, in which numbers keep every digit. */
@@ -546,9 +547,9 @@ export class BinaryClient {
 
   /**
    * Patches the JSON values under a prefix that match a filter. Each key changes atomically, and only if it still
-   * matches. The call is not a transaction. A rejected key, such as one that would violate a schema, causes no error:
-   * check `failed` in the result. No key is patched twice, even if a node fails during the call.
+   * matches. The call is not a transaction. No key is patched twice, even if a node fails during the call.
    *
+   * @throws FilteredWriteError after the run, if a key was rejected, for example because it would violate a schema.
    * @example
    * await cairn.patchMany({ prefix: 'order:', filter: { status: 'open' }, patch: { status: 'late' } });
    */
@@ -560,6 +561,7 @@ export class BinaryClient {
    * Deletes the keys under a prefix whose JSON values match a filter. A key is deleted only if it still matches. The
    * call is not a transaction: after an error, call it again to delete the remaining keys.
    *
+   * @throws FilteredWriteError after the run, if a key was rejected.
    * @example
    * const { changed } = await cairn.deleteMany({ prefix: 'order:', filter: { status: 'cancelled' } });
    */

@@ -1,38 +1,30 @@
 import { isDate } from 'node:util/types';
 import { TextDecoder } from 'node:util';
-import { parseJsonText } from '../base/parse-json.js';
+import { parseWithBigints, stringifyWithBigints } from '../base/bigint-json.js';
 import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
 import { found, typeTagOf } from './found.js';
 
-/** What JSON.stringify writes for the values that it can't represent. */
-const TRACE_OF_LOSS = /null|\{\}|\{"0":|"Buffer"/;
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * Encodes a value as JSON.stringify does. Throws a TypeError where that would silently lose data:
- * it writes NaN, Infinity and functions in arrays as null, and Maps, Promises and typed arrays as
- * objects. Members that are undefined are left out.
- *
- * The search for such losses runs only when the text contains a trace of one.
+ * Encodes a value as JSON.stringify does, and a bigint as its digits. Throws a TypeError where that would silently lose
+ * data: JSON.stringify writes NaN, Infinity and functions in arrays as null, and Maps, Errors and typed arrays as objects.
+ * Members that are undefined are left out.
  */
 export function jsonBytes(value: unknown, where: string): Uint8Array {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    refuseLoss(value, where);
-    throw error;
-  }
+  const search: Search = { above: [], hasBigint: false };
+  const loss = lossIn(value, '', search);
+  if (loss !== null) throw notJson(where, loss.pointer, loss.found);
+  const text = search.hasBigint ? stringifyWithBigints(value) : (JSON.stringify(value) as string | undefined);
   if (text === undefined) throw notJson(where, '', found(value));
-  if (TRACE_OF_LOSS.test(text)) refuseLoss(value, where);
   return Buffer.from(text, 'utf8');
 }
 
 /** Parses what a node sent. The response may be that of a write, so the outcome of an error is unknown. */
 export function parseJson(bytes: Uint8Array): unknown {
   try {
-    return parseJsonText(UTF8.decode(bytes));
+    return parseWithBigints(UTF8.decode(bytes));
   } catch (cause) {
     const message = `the response of ${bytes.length} bytes is not valid JSON: ${(cause as Error).message}`;
     throw new ClientError('protocol_error', message, 'unknown', { cause });
@@ -45,9 +37,10 @@ interface Loss {
   readonly found: string;
 }
 
-function refuseLoss(value: unknown, where: string): void {
-  const loss = lossIn(value, '', []);
-  if (loss !== null) throw notJson(where, loss.pointer, loss.found);
+interface Search {
+  /** The enclosing objects. */
+  readonly above: object[];
+  hasBigint: boolean;
 }
 
 function notJson(where: string, pointer: string, what: string): TypeError {
@@ -60,53 +53,70 @@ function isPlain(value: unknown): boolean {
   return typeof value === 'string' || value === null || typeof value === 'boolean' || Number.isFinite(value);
 }
 
-/** Finds the first value in `given` that JSON can't hold. `above` has the enclosing objects. */
-function lossIn(given: unknown, name: string | number, above: object[]): Loss | null {
+/** Finds the first value in `given` that JSON can't hold. `name` is a number for an element of an array. */
+function lossIn(given: unknown, name: string | number, search: Search): Loss | null {
   if (isPlain(given)) return null;
-  if (ArrayBuffer.isView(given)) {
+  // The text of a Date is costly, and JSON.stringify computes it again.
+  if (given instanceof Date && !Number.isNaN(given.getTime())) return null;
+  const value = ownJson(given, name);
+  if (ArrayBuffer.isView(given) && typeof value === 'object') {
     return { pointer: '', found: `${found(given)}: store bytes under a key of their own, or as text` };
   }
-  const value = ownJson(given, name);
   if (value === null && isDate(given) && Number.isNaN(given.getTime()))
     return { pointer: '', found: 'an invalid Date' };
-  if (isPlain(value)) return null;
-  if (typeof value !== 'object' || value === null) return { pointer: '', found: found(value) };
-  if (above.includes(value)) return { pointer: '', found: 'an object that contains itself' };
+  if (typeof value === 'object' && value !== null) return lossInContainer(value, search);
+  if (typeof value === 'bigint') search.hasBigint = true;
+  // JSON.stringify leaves out members that are undefined, functions or symbols, which is what users of JSON expect.
+  const isLeftOut = typeof name === 'string' && typeof value !== 'number';
+  return isPlain(value) || typeof value === 'bigint' || isLeftOut ? null : { pointer: '', found: found(value) };
+}
+
+function lossInContainer(container: object, search: Search): Loss | null {
+  const { above } = search;
+  if (above.includes(container)) return { pointer: '', found: 'an object that contains itself' };
   if (above.length === MAX_JSON_DEPTH) {
     return { pointer: '', found: `more than ${MAX_JSON_DEPTH} nested arrays and objects` };
   }
-  above.push(value);
-  const loss = Array.isArray(value) ? lossInArray(value, above) : lossInObject(value, above);
+  above.push(container);
+  const loss = Array.isArray(container) ? lossInArray(container, search) : lossInObject(container, search);
   above.pop();
   return loss;
 }
 
-function lossInArray(array: readonly unknown[], above: object[]): Loss | null {
+function lossInArray(array: readonly unknown[], search: Search): Loss | null {
   for (let i = 0; i < array.length; i++) {
-    const loss = lossIn(array[i], i, above);
+    const element = array[i];
+    const loss = isPlain(element) ? null : lossIn(element, i, search);
     if (loss !== null) return { ...loss, pointer: `/${i}${loss.pointer}` };
   }
   return null;
 }
 
-function lossInObject(object: object, above: object[]): Loss | null {
-  const names = Object.keys(object);
-  if (names.length === 0 && !EMPTY_KINDS.has(typeTagOf(object))) return { pointer: '', found: found(object) };
-  for (const name of names) {
+/** Every write runs this loop, so it allocates no list of names, and makes no call for a plain member. */
+function lossInObject(object: object, search: Search): Loss | null {
+  if (Object.getPrototypeOf(object) !== Object.prototype && hidesContent(object)) {
+    return { pointer: '', found: `${found(object)}: copy its content into a plain object or an array` };
+  }
+  for (const name in object) {
     const member = (object as Readonly<Record<string, unknown>>)[name];
-    // JSON.stringify leaves these members out, which is what users of JSON expect.
-    if (member === undefined || typeof member === 'function' || typeof member === 'symbol') continue;
-    const loss = lossIn(member, name, above);
+    const loss = isPlain(member) || !Object.hasOwn(object, name) ? null : lossIn(member, name, search);
     if (loss !== null) return { ...loss, pointer: `/${pointerToken(name)}${loss.pointer}` };
   }
   return null;
 }
 
-/**
- * Objects without members of their own that lose nothing: plain ones and instances of classes, and
- * `new Number(1)`.
- */
-const EMPTY_KINDS = new Set(['Object', 'Number', 'String', 'Boolean', 'Arguments']);
+/** JSON has all the content of plain objects, of instances of classes, and of `new Number(1)`. */
+const VISIBLE_KINDS = new Set(['Object', 'Number', 'String', 'Boolean', 'Arguments']);
+/** The content of these kinds is not in their members, although a subclass or a program may add members. */
+const HIDING_KINDS = new Set(['Map', 'Set', 'WeakMap', 'WeakSet', 'Promise', 'RegExp', 'ArrayBuffer']);
+
+/** Whether the object has content that JSON.stringify does not see. */
+function hidesContent(object: object): boolean {
+  const kind = typeTagOf(object);
+  if (VISIBLE_KINDS.has(kind)) return false;
+  const names = Object.keys(object);
+  return kind === 'Error' ? !names.includes('message') : HIDING_KINDS.has(kind) || names.length === 0;
+}
 
 /** Applies `toJSON`, as JSON.stringify does: a Date becomes text. */
 function ownJson(value: unknown, name: string | number): unknown {

@@ -1,5 +1,5 @@
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
-import type { ComputeJson, Filter as JsonFilter, GroupByJson } from '../base/query-json.js';
+import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.js';
 import type { CallOptions, ConsistencyOptions, PageOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
 
@@ -101,3 +101,6 @@ export interface FilteredWatchOptions extends WatchOptions {
 
 /** An item of a query with `keysOnly`. */
 export type KeyItem = Omit<RangeItem<never>, 'value'>;
+
+export type Group = GroupJson<bigint>;
+export type AggregateResult = GroupsJson<bigint>;

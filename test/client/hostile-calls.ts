@@ -58,7 +58,6 @@ const NO_VALUES = {
   undefined,
   NaN,
   Infinity,
-  bigint: 10n,
   symbol: Symbol('s'),
   function: throwing,
   map: new Map([['a', 1]]),

@@ -14,18 +14,18 @@ test('a value that JSON would change without a word is a TypeError that says wha
   const client = await clientOf(t);
   const cyclic: { a: { b?: unknown } } = { a: {} };
   cyclic.a.b = cyclic;
+  const HIDDEN = ': copy its content into a plain object or an array';
   const cases: [unknown, string][] = [
     [undefined, 'value: expected a JSON-serializable value, found undefined'],
     [Number.NaN, 'value: expected a JSON-serializable value, found NaN'],
-    [new Map([['a', 1]]), 'value: expected a JSON-serializable value, found a Map'],
+    [new Map([['a', 1]]), `value: expected a JSON-serializable value, found a Map${HIDDEN}`],
     [{ a: [1, { 'b/c~d': -Infinity }] }, 'value at /a/1/b~1c~0d: expected a JSON-serializable value, found -Infinity'],
-    [{ total: 10n }, 'value at /total: expected a JSON-serializable value, found the BigInt 10'],
     [cyclic, 'value at /a/b: expected a JSON-serializable value, found an object that contains itself'],
     [[1, undefined], 'value at /1: expected a JSON-serializable value, found undefined'],
     [[null, () => 1], 'value at /1: expected a JSON-serializable value, found a function'],
-    [{ user: Promise.resolve(1) }, 'value at /user: expected a JSON-serializable value, found a Promise'],
-    [{ error: new Error('x') }, 'value at /error: expected a JSON-serializable value, found an Error'],
-    [{ tags: new Set(['a']) }, 'value at /tags: expected a JSON-serializable value, found a Set'],
+    [{ user: Promise.resolve(1) }, `value at /user: expected a JSON-serializable value, found a Promise${HIDDEN}`],
+    [{ error: new Error('x') }, `value at /error: expected a JSON-serializable value, found an Error${HIDDEN}`],
+    [{ tags: new Set(['a']) }, `value at /tags: expected a JSON-serializable value, found a Set${HIDDEN}`],
     [{ when: new Date(Number.NaN) }, 'value at /when: expected a JSON-serializable value, found an invalid Date'],
     [
       { photo: Buffer.from('a') },
@@ -47,6 +47,18 @@ test('a value that JSON would change without a word is a TypeError that says wha
   assert.equal(await client.get('a'), null);
 });
 
+test('an Error, a Map or a Set is refused even if it has a member of its own', async (t) => {
+  const client = await clientOf(t);
+  for (const hiding of [new RangeError('lost'), new Map([['a', 1]]), new Set([1]), /a/]) {
+    const value = { a: [Object.assign(hiding, { code: 'x' })] };
+    await assert.rejects(client.put('a', value), {
+      name: 'TypeError',
+      message: /^value at \/a\/0: .*copy its content/,
+    });
+    await assert.rejects(client.patch('a', value), TypeError);
+  }
+});
+
 test('what users of JSON expect is stored as JSON.stringify does', async (t) => {
   const client = await clientOf(t);
   class Point {
@@ -63,6 +75,13 @@ test('what users of JSON expect is stored as JSON.stringify does', async (t) => 
     { at: new Date(0), to: { toJSON: () => [null] } },
     [new Point(), new Empty(), {}, [], Object.create(null), new Number(1), new Boolean(false)],
     [shared, shared],
+    {
+      error: Object.assign(new Error(), { message: 'kept' }),
+      other: Object.assign(new Error('x'), { toJSON: () => 'x' }),
+    },
+    { tagged: { [Symbol.toStringTag]: 'Money', cents: 1 }, absent: { toJSON: () => undefined }, constructor: 1 },
+    Object.create({ inherited: new Map() }),
+    { hash: Object.assign(Uint8Array.of(1), { toJSON: () => '01' }) },
     { 0: 'a', null: '{}' },
     '\ud800 half a surrogate pair',
   ]) {

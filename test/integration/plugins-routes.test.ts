@@ -22,7 +22,7 @@ export default async function shop({ route, error, log, name, options, cairn: ow
   route('GET', '/throw', () => { throw new Error('a private text'); });
   route('GET', '/no-code', () => { throw new ClientError(); });
   route('GET', '/no-status', () => { throw Object.assign(error(400, 'wrong', 'private'), { status: 'bad' }); });
-  route('GET', '/bigint', () => ({ total: 1n }));
+  route('GET', '/nan', () => ({ total: NaN }));
   route('GET', '/large', () => 'ä'.repeat(8 << 20));
   route('GET', '/conflict', ({ cairn }) => cairn.put('started', 1, { ifAbsent: true }));
   route('GET', '/catch', ({ cairn }) =>
@@ -95,14 +95,21 @@ test('the routes of a plugin on a real node', async (t) => {
     assert.deepEqual((await node.call('GET', '/shop/catch')).json, [true, true]);
   });
 
+  await t.test('a large integer keeps its digits from the body to the response', async () => {
+    const { text } = await node.call('POST', '/shop/echo/1', Buffer.from('{"id":12345678901234567891}'), {
+      contentType: 'application/json',
+    });
+    assert.match(text, /"body":\{"id":12345678901234567891\}/);
+  });
+
   await t.test('only the log has the text and the stack of another error', async () => {
-    for (const path of ['/shop/throw', '/shop/bigint']) {
+    for (const path of ['/shop/throw', '/shop/nan']) {
       const { status, json, text } = await node.call('GET', path);
       assert.deepEqual([status, json['code']], [500, 'plugin_failed']);
-      assert.doesNotMatch(text, /private|shop\.mjs|BigInt/);
+      assert.doesNotMatch(text, /private|shop\.mjs|NaN/);
     }
     await logged(node, /GET \/throw.*a private text\\n +at .*shop\.mjs.*"plugin":"shop"/);
-    await logged(node, /GET \/bigint.*the BigInt 1 in the member \\"total\\"/);
+    await logged(node, /GET \/nan.*NaN in the member \\"total\\"/);
   });
 
   await t.test('an error with a wrong code or status fails only its call', async () => {

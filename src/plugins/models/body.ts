@@ -1,4 +1,4 @@
-import { parseJsonText } from '../../base/parse-json.js';
+import { parseWithBigints } from '../../base/bigint-json.js';
 import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.js';
 import { foundText, isObject, Refusal, badRequest } from './refusal.js';
 
@@ -20,7 +20,7 @@ export function objectOf(body: unknown, members: readonly string[]): Readonly<Re
 export function parseJsonBytes(bytes: Uint8Array, hint?: string): unknown {
   try {
     const text = UTF8.decode(bytes);
-    if (!hasMoreContainers(text, MAX_CONTAINERS)) return parseJsonText(text);
+    if (!hasMoreContainers(text, MAX_CONTAINERS)) return parseWithBigints(text);
   } catch (error) {
     const cause = hint ?? (error as Error).message;
     throw badRequest(`the body is not valid JSON in UTF-8: ${cause}`);

@@ -55,6 +55,7 @@ export function foundText(value: unknown): string {
   if (value === undefined) return 'nothing';
   if (typeof value === 'string') return JSON.stringify(shortened(value));
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return String(value);
+  if (typeof value === 'bigint') return shortened(String(value));
   if (value instanceof Uint8Array) return `${value.length} bytes that are not JSON`;
   return Array.isArray(value) ? `an array of length ${value.length}` : 'an object';
 }

@@ -154,10 +154,15 @@ export function fitsShape(declared: readonly number[], shape: readonly number[])
 /** Throws `invalid_input`. `index` is the position of the element in the array at `path`, if that is one. */
 export function elementOf(datatype: Datatype, value: unknown, path: string, index?: number): Element {
   const { read, expected } = TYPES[datatype];
-  const element = read(value);
+  const element = read(typeof value === 'bigint' ? fromBigint(datatype, value) : value);
   if (element !== undefined) return element;
   const location = index === undefined ? '' : ` as element ${index}`;
   throw invalidInput(path, `expected ${expected}${location}, found ${foundText(value)}`);
+}
+
+/** Types of 64-bit integers read every digit from a string. The other types round, as they do for any number. */
+function fromBigint(datatype: Datatype, integer: bigint): string | number {
+  return datatype === 'INT64' || datatype === 'UINT64' ? String(integer) : Number(integer);
 }
 
 /** Makes a tensor of a flat list of JSON elements. Throws `invalid_input`. */

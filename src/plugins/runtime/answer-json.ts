@@ -1,3 +1,4 @@
+import { stringifyWithBigints } from '../../base/bigint-json.js';
 import { found, typeTagOf } from '../../client/found.js';
 
 /** Every value that `JSON.stringify` encodes lossily leaves one of these patterns in the output. */
@@ -5,8 +6,8 @@ const TRACE_OF_LOSS = /null|\{\}|\{"0":|"Buffer"/;
 const KINDS_WITH_JSON: ReadonlySet<string> = new Set(['Object', 'Array', 'Number', 'String', 'Boolean', 'Error']);
 
 /**
- * Encodes what a handler gives to its caller. A typed array becomes an array of numbers. Throws a
- * TypeError for what JSON would lose: a BigInt, NaN, a Map, a Promise that nobody awaited, a cycle.
+ * Encodes what a handler gives to its caller. A typed array becomes an array of numbers, and a bigint its digits.
+ * Throws a TypeError for what JSON would lose: NaN, a Map, a Promise that nobody awaited, a cycle.
  *
  * A replacer makes `JSON.stringify` several times slower, so it runs only after a trace of a loss.
  */
@@ -14,13 +15,13 @@ export function answerJson(value: unknown, where: string): string {
   if (value === undefined || value === null) return 'null';
   const quick = ArrayBuffer.isView(value) ? undefined : plainJson(value);
   if (quick !== undefined && !TRACE_OF_LOSS.test(quick)) return quick;
-  const text = JSON.stringify(value, function (this: Record<string, unknown>, name, converted: unknown) {
+  const text = stringifyWithBigints(value, function (name, converted) {
     // A Buffer has been through its `toJSON` by now.
     const member = ArrayBuffer.isView(this[name]) ? this[name] : converted;
     if (ArrayBuffer.isView(member) && !(member instanceof DataView)) return Array.from(member as Uint8Array);
     if (isLost(member)) throw notJson(where, member, name);
     return member;
-  }) as string | undefined;
+  });
   if (text === undefined) throw notJson(where, value, '');
   return text;
 }
@@ -29,14 +30,14 @@ function plainJson(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch {
-    // The second attempt fails too, and names the member.
+    // The second attempt writes a bigint, or fails too and names the member.
     return undefined;
   }
 }
 
 function isLost(value: unknown): boolean {
   if (typeof value === 'number') return !Number.isFinite(value);
-  if (typeof value !== 'object' || value === null) return typeof value === 'bigint';
+  if (typeof value !== 'object' || value === null) return false;
   return !KINDS_WITH_JSON.has(typeTagOf(value)) && Object.keys(value).length === 0;
 }
 

@@ -1,4 +1,4 @@
-import { parseJsonText } from '../../base/parse-json.js';
+import { parseWithBigints } from '../../base/bigint-json.js';
 import type { CallMessage } from '../../base/plugin-messages.js';
 import { found } from '../../client/found.js';
 import type { CairnClient } from '../../client/index.js';
@@ -119,7 +119,7 @@ function decoded(text: string): string {
 function parseBody(text: string): unknown {
   if (text === '') return undefined;
   try {
-    return parseJsonText(text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text);
+    return parseWithBigints(text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text);
   } catch (error) {
     throw new RouteError(400, 'invalid_json', `the body is not valid JSON: ${(error as Error).message}`);
   }

@@ -37,7 +37,9 @@ export function checkedRouteError(status: unknown, code: unknown, message: unkno
   const taken = OWN_MEMBERS.find((name) => Object.hasOwn(extra, name));
   if (taken !== undefined) throw wrong(`extra members other than ${OWN_MEMBERS.join(', ')}`, found(taken));
   // The copy holds only JSON, so it can always be sent.
-  const members = parseJsonText(answerJson({ ...extra }, 'plugin.error')) as Record<string, unknown>;
+  const text = answerJson({ ...extra }, 'plugin.error');
+  const members = parseJsonText(text) as Record<string, unknown>;
+  if (JSON.stringify(members) !== text) throw wrong('a string for an integer beyond 2^53', 'a BigInt');
   return new RouteError(status, code, message, members);
 }
 

@@ -16,9 +16,15 @@ test('typed arrays and Buffers become arrays of numbers', () => {
   }
 });
 
+test('a bigint becomes its digits', () => {
+  assert.equal(
+    answerJson({ id: 12345678901234567891n, ids: BigInt64Array.of(1n) }, ''),
+    '{"id":12345678901234567891,"ids":[1]}',
+  );
+});
+
 test('what JSON would lose is refused, with its member', () => {
   const losses: readonly (readonly [unknown, string])[] = [
-    [1n, 'the BigInt 1'],
     [NaN, 'NaN'],
     [-Infinity, '-Infinity'],
     [new Map([[1, 2]]), 'a Map'],
@@ -46,7 +52,7 @@ test('plugin.error checks each of its arguments', () => {
     [[400, 'a', undefined], /a message, found undefined/],
     [[400, 'a', 'b', [1]], /an object .* found an array/],
     [[400, 'a', 'b', { status: 200 }], /other than .* found "status"/],
-    [[400, 'a', 'b', { balance: 1n }], /BigInt 1 in the member "balance"/],
+    [[400, 'a', 'b', { balance: 2n ** 60n }], /a string for an integer beyond 2\^53/],
   ];
   for (const [given, message] of refusals) {
     assert.throws(() => checkedRouteError(...given), { name: 'TypeError', message });
