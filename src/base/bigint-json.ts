@@ -32,7 +32,8 @@ function mayBeRounded(value: unknown, depth: number): boolean {
 function hasRoundedPart(container: object, depth: number): boolean {
   if (depth > MAX_SEARCHED_DEPTH) return true;
   if (Array.isArray(container)) {
-    for (let i = 0; i < container.length; i++) if (mayBeRounded(container[i], depth)) return true;
+    // With an index instead of `at`, V8 would convert an array of doubles into one of boxed numbers.
+    for (let i = 0; i < container.length; i++) if (mayBeRounded(container.at(i), depth)) return true;
     return false;
   }
   for (const name in container) if (mayBeRounded((container as Record<string, unknown>)[name], depth)) return true;

@@ -85,7 +85,8 @@ function lossInContainer(container: object, search: Search): Loss | null {
 
 function lossInArray(array: readonly unknown[], search: Search): Loss | null {
   for (let i = 0; i < array.length; i++) {
-    const element = array[i];
+    // With an index instead of `at`, V8 would convert the caller's array of doubles into one of boxed numbers.
+    const element = array.at(i);
     const loss = isPlain(element) ? null : lossIn(element, i, search);
     if (loss !== null) return { ...loss, pointer: `/${i}${loss.pointer}` };
   }
