@@ -244,6 +244,14 @@ test('count prints a number, and with -o json when it was right', async (t) => {
   for (const key of ['a:2', 'b:1']) await cairn(port, ['put', key, '1']);
   assert.equal((await cairn(port, ['count', 'a:'])).out, '2\n');
   assert.equal((await cairn(port, ['count', '--start-key', 'a:2'])).out, '2\n');
+  assert.equal((await cairn(port, ['count', 'a:', '--start-key', ''])).out, (await cairn(port, ['count', 'a:'])).out);
+  for (const command of ['range', 'count', 'export']) {
+    for (const endKey of ['', 'a:1']) {
+      const { code, out, err } = await cairn(port, [command, '--start-key', 'a:2', '--end-key', endKey]);
+      assert.deepEqual([code, out], [2, '']);
+      assert.match(err, endKey === '' ? /--end-key: .*leave the end key out/ : /--end-key: .*lower bound/);
+    }
+  }
   const then = await cairn(port, ['count', '--at', String(revision), '-o', 'json']);
   assert.equal(then.out, `{"count":1,"revision":${revision}}\n`);
   assert.match((await cairn(port, ['count', '-o', 'table'])).out, /^COUNT +REVISION\n3 +\d+\n$/);

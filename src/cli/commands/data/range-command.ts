@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { groupOf } from '../../../base/key-groups.js';
 import { immediateSuccessor, successorOfPrefix } from '../../../base/key-ranges.js';
 import { rawRangePage } from '../../../client/bulk.js';
+import { CALL_OPTIONS, checkMembers } from '../../../client/check-options.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
@@ -166,6 +167,8 @@ export async function selectKeys(
     ...(startKey === undefined ? {} : { startKey }),
     ...(endKey === undefined ? {} : { endKey }),
   };
+  // An export reads its pages without the client's checks, and must fail before it creates its file.
+  checkMembers(keys, CALL_OPTIONS.count, '--end-key');
   const probe = async (at: number): Promise<void> => {
     for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
   };
