@@ -16,6 +16,7 @@ import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
 import { continueRunAcrossUpgrade } from './run-ids.js';
+import { keepStoredPatterns } from './stored-patterns.js';
 import { writeData, type WriteOptions, type Written } from './write-data.js';
 
 /** It ends a run that hangs. */
@@ -69,6 +70,9 @@ describe('releases', { concurrency: 4 }, () => {
     test(`a run id of ${old.name} patches each key once`, slowTestOptions(old), (t) =>
       continueRunAcrossUpgrade(t, old),
     );
+  }
+  for (const old of built.filter(({ name }) => name === '0.11.0')) {
+    test(`the stored patterns and bounds of ${old.name} keep their meaning`, (t) => keepStoredPatterns(t, old));
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
     for (const name of fixturesOf(release)) {
