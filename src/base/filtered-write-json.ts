@@ -23,8 +23,6 @@ export interface FilteredWriteResult {
   readonly revision: number;
   /** Present if the response to a write or to a step was lost. `matched` and `changed` may then be too low. */
   readonly mayHaveChangedMore?: true;
-  /** Probable mistakes in the filter, such as the name `tags[]`. Absent if there are none. */
-  readonly warnings?: readonly string[];
   /** Only a dry run of a JSON patch returns it. The runs that pass this id together patch a key at most once. */
   readonly runId?: string;
 }

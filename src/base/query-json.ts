@@ -67,8 +67,6 @@ export interface GroupsJson<More = never> {
   readonly groups: readonly GroupJson<More>[];
   readonly revision: number;
   readonly plan: PlanJson;
-  /** Probable mistakes in the request. Absent if there are none. */
-  readonly warnings?: readonly string[];
 }
 
 export interface IndexDefinitionJson {
@@ -81,7 +79,7 @@ export interface ExplanationJson {
   readonly plan: PlanJson;
   readonly rejected: readonly { readonly index: string; readonly reason: string }[];
   readonly suggestedIndex?: IndexDefinitionJson;
-  /** Probable mistakes in the request. Absent if there are none. */
+  /** Irregular values that slow the lookups in an index. Absent if there are none. */
   readonly warnings?: readonly string[];
 }
 

@@ -27,7 +27,7 @@ export interface SelectionOptions extends CallOptions, ConsistencyOptions {
    * at most 300. The client waits that much longer than its own `deadlineMs`.
    */
   readonly timeout?: number;
-  /** Is called for each probable mistake that the node finds in the request, such as `loc.0` for `$.loc[0]`. */
+  /** Is called for each warning of `explain`. */
   readonly onWarning?: (warning: string) => void;
 }
 

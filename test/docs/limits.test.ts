@@ -55,7 +55,7 @@ import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
 import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.js';
 import { MAX_UNION_BRANCHES } from '../../src/database/queries/planner/unions.js';
-import { MAX_WARNINGS } from '../../src/encoding/json/filter/position-warnings.js';
+import { MAX_RANKED_BYTES } from '../../src/database/queries/rank.js';
 import { MAX_CONCURRENT_READS } from '../../src/database/reads/replica-reads/replica-read-server.js';
 import { MAX_CONCURRENT_STEPS } from '../../src/database/queries/step-server.js';
 import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
@@ -120,7 +120,7 @@ test('the docs have the limits and defaults of the code', () => {
     'paths of `sort`': MAX_SORT_PATHS,
     'paths of `fields`': MAX_PROJECTED_PATHS,
     'branches of an `$or` that uses indexes': MAX_UNION_BRANCHES,
-    '`warnings` per response': MAX_WARNINGS,
+    'bytes that `sort` compares': MAX_RANKED_BYTES,
     'paths of `groupBy`': MAX_GROUP_PATHS,
     'results of `compute`': MAX_COMPUTED,
     '`timeout` of a query': MAX_TIMEOUT_SECONDS,

@@ -35,8 +35,6 @@ const UNCHECKED: Readonly<Record<string, string>> = {
   openapi: 'the OpenAPI specification defines the response',
 };
 const PASSWORD = 'correct horse battery';
-/** Responses to this filter have warnings. */
-const SUSPECT_FILTER = { at: { $gt: '2027-01-01T09:00:00+09:00' } };
 const PLUGIN = `export default ({ route, trigger }) => {
   route('GET', '/hello', () => 1);
   trigger('fails', { prefix: 'user:' }, () => { throw new Error('no'); });
@@ -190,7 +188,7 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
     await api.call('get', { name: 'a', query });
   for (const name of ['b', 'dir/image']) await api.call('get', { name, query: 'versions=true' });
   await api.call('batchGet', { body: { keys: ['a', 'dir/image', 'absent'] } });
-  const filter = `filter=${encodeURIComponent(JSON.stringify(SUSPECT_FILTER))}`;
+  const filter = `filter=${encodeURIComponent(JSON.stringify({ age: 1 }))}`;
   for (const query of ['prefix=', 'limit=1', 'keysOnly=true', 'delimiter=/', 'startKey=b&endKey=b'])
     await api.call('range', { query });
   for (const query of ['prefix=', 'startKey=b&endKey=b', filter])
@@ -231,7 +229,7 @@ async function callQueries(api: Caller): Promise<void> {
   await api.until('getIndex', ({ state }) => state === 'ready', { name: 'age' });
   await api.call('listIndexes');
   const compute = { sum: { $sum: 'age' } };
-  for (const filter of [{ age: { $lt: 9 } }, { $or: [{ age: 1 }, { age: 2 }] }, { city: 'c1' }, SUSPECT_FILTER]) {
+  for (const filter of [{ age: { $lt: 9 } }, { $or: [{ age: 1 }, { age: 2 }] }, { city: 'c1' }]) {
     for (const explain of [false, true]) {
       await api.call('query', { body: { prefix, filter, explain, limit: 1, sort: ['city'] } });
       await api.call('aggregate', { body: { prefix, filter, explain, groupBy: ['city'], compute } });
@@ -239,7 +237,7 @@ async function callQueries(api: Caller): Promise<void> {
   }
   const failingPatch = [{ op: 'remove', path: '/absent' }];
   for (const dryRun of [true, false]) {
-    for (const filter of [{ age: { $lt: 3 } }, { city: 'c1' }, SUSPECT_FILTER]) {
+    for (const filter of [{ age: { $lt: 3 } }, { city: 'c1' }]) {
       await api.call('patchMany', { body: { prefix, filter, patch: { seen: true }, dryRun } });
       await api.call('deleteMany', { body: { prefix, filter, dryRun } });
     }

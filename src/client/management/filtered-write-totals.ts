@@ -14,7 +14,6 @@ export const ZERO_TOTALS: FilteredWriteResult = {
 };
 
 export function withStep(total: FilteredWriteResult, step: FilteredWriteResult): FilteredWriteResult {
-  const warnings = total.warnings ?? step.warnings;
   const runId = total.runId ?? step.runId;
   return {
     matched: total.matched + step.matched,
@@ -24,7 +23,6 @@ export function withStep(total: FilteredWriteResult, step: FilteredWriteResult):
     failures: [...total.failures, ...step.failures].slice(0, MAX_KEPT_FAILURES),
     revision: step.revision,
     ...((total.mayHaveChangedMore ?? step.mayHaveChangedMore) && { mayHaveChangedMore: true }),
-    ...(warnings && { warnings }),
     ...(runId && { runId }),
   };
 }

@@ -93,10 +93,9 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
 
 function report(
   verb: string,
-  { changed, skipped, failed, failures: [first], mayHaveChangedMore, warnings = [] }: FilteredWriteResult,
+  { changed, skipped, failed, failures: [first], mayHaveChangedMore }: FilteredWriteResult,
 ): void {
   const summary = `${verb} ${mayHaveChangedMore ? 'at least ' : ''}${count(changed, 'key')}${skipped > 0 ? `, skipped ${count(skipped, 'key')}` : ''}`;
-  for (const warning of warnings) showToast(`Warning: ${warning}`);
   if (first === undefined) showToast(summary);
   else showError(new Error(`${summary}. ${count(failed, 'key')} failed, such as ${first.key}: ${first.message}`));
 }

@@ -5,7 +5,7 @@ import { MAX_LIMIT } from '../../../encoding/json/query/request.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';
-import { warnOfOddPaths } from '../../input/path-warnings.js';
+import { refuseOddPaths } from '../../input/path-warnings.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { table, textOf, write, type Terminal } from '../../terminal/output.js';
 import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
@@ -100,7 +100,7 @@ function run(terminal: Terminal, prefix: string, compute: Record<string, Compute
   const figurePaths = Object.values(compute).flatMap((figure) =>
     Object.values(figure).filter((each) => typeof each === 'string'),
   );
-  warnOfOddPaths(terminal, [...groupPaths, ...figurePaths]);
+  refuseOddPaths([...groupPaths, ...figurePaths]);
   return withSelection(terminal, prefix, options.filter, options, async (client, selection) => {
     const request = { ...selection, groupBy, compute, ...(sort && { sort }), ...(limit && { limit }) };
     if (options.explain === true) return printExplanation(terminal, output, await client.explain(request));

@@ -33,7 +33,6 @@ export async function runFilteredWrite(
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
     const counted = await countMatches(send, flags);
-    for (const warning of counted.warnings ?? []) warn(terminal, printable(warning));
     const { matched, skipped, failed, revision, runId } = counted;
     if (flags.dryRun) {
       await writeRecord(terminal, flags.output, { matched, skipped, revision, ...(failed > 0 && { failed }) });

@@ -7,6 +7,7 @@ import type { SelectionOptions } from '../../../client/query-types.js';
 import { commandName } from '../../command-name.js';
 import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
 import { withClient } from '../../connect/connection.js';
+import { UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { readFilter } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
@@ -45,11 +46,13 @@ export async function withSelection(
   flags: SelectionFlags,
   work: (client: CairnClient, selection: SelectionOptions) => Promise<void>,
 ): Promise<void> {
-  if (filter === undefined && LOOKS_LIKE_FILTER.test(prefix))
-    warn(
-      terminal,
-      "the first argument is the prefix, but yours looks like a filter. To search all keys, pass '' before the filter",
-    );
+  if (filter === undefined && LOOKS_LIKE_FILTER.test(prefix)) {
+    const text =
+      "the first argument is the prefix, but yours looks like a filter. To search all keys, pass '' before the filter";
+    // A prefix such as {user:1} is an ordinary hash tag.
+    if (/["'$]/.test(prefix)) throw new UsageError(`${text}. If it is the prefix, add the filter {}`);
+    warn(terminal, text);
+  }
   const json = filter === undefined ? null : await readFilter(filter, terminal);
   const { timeout } = flags;
   const index = flags.anyIndex ?? flags.index;

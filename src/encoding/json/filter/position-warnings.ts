@@ -84,15 +84,3 @@ function withPositions(step: PathStep): PathStep[] {
   const positions = brackets.slice(1, -1).split('][').map(Number);
   return name ? [name, ...positions] : positions;
 }
-
-export const MAX_WARNINGS = 8;
-
-export function positionWarnings(paths: readonly Path[], fields: readonly Path[] = []): string[] {
-  const warnings: string[] = [];
-  for (const path of paths) {
-    const warning = warningOf(path, fields.includes(path));
-    if (warning !== null && !warnings.includes(warning)) warnings.push(warning);
-    if (warnings.length === MAX_WARNINGS) break;
-  }
-  return warnings;
-}

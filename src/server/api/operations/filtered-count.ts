@@ -24,8 +24,8 @@ export function answerFilteredCount(target: AnswerTarget, query: Query, { scan, 
     const onStaleness = (ms: number): number => (stalenessMs = ms);
     const options = { caller: exchange, onStaleness, progress: exchange.details, ...consistencyOf(query) };
     const json = await exchange.service.query(request, options);
-    const { groups, revision, warnings } = JSON.parse(Buffer.from(json).toString()) as GroupsJson;
+    const { groups, revision } = JSON.parse(Buffer.from(json).toString()) as GroupsJson;
     const headers = `application/json${exchange.context.dataHeaders(-1)}${stalenessHeader(isStale, stalenessMs)}`;
-    exchange.answer(200, headers, JSON.stringify({ count: groups[0]?.count ?? 0, revision, warnings }));
+    exchange.answer(200, headers, JSON.stringify({ count: groups[0]?.count ?? 0, revision }));
   });
 }

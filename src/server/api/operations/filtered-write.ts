@@ -103,10 +103,6 @@ const STEP = object(
       ...boolean,
       description: 'true if the outcome of a write is unknown, so more keys may have changed than `changed` reports',
     },
-    warnings: {
-      ...array(string),
-      description: 'warnings about probable mistakes in the request; only in the first response',
-    },
     runId: { ...string, description: 'only in the first response to a dry run of a JSON patch' },
     cursor: string,
   },
@@ -228,12 +224,11 @@ function checkRights(identity: Identity | null, { query }: FilteredWriteRequest)
 }
 
 function responseText(request: FilteredWriteRequest, result: StepResult, random: Pick<Random, 'uint32'>): string {
-  const { warnings, parameters, change, isDry, position } = request;
+  const { parameters, change, isDry, position } = request;
   const { next, unwritten: _unwritten, ...counts } = result;
   const offersRunId = isDry && position === null && change.kind === 'patch' && change.format === 'json';
   const step: FilteredWriteStepJson = {
     ...counts,
-    ...(warnings.length > 0 && { warnings }),
     ...(offersRunId && { runId: request.runId ?? newRunId(result.revision, request, random) }),
     ...(next && { cursor: encodePosition(next, parameters) }),
   };

@@ -143,25 +143,20 @@ export const PLAN = object(
   ['index'],
 );
 
-const warnings: Schema = {
-  ...array(string),
-  description: 'warnings about probable mistakes in the request; only on the first page',
-};
-
 export const EXPLANATION: Schema = {
   ...object(
     {
       plan: PLAN,
       rejected: array(object({ index: string, reason: string })),
       suggestedIndex: INDEX_DEFINITION,
-      warnings,
+      warnings: { ...array(string), description: 'the values that an index cannot index, and that slow its lookups' },
     },
     ['plan', 'rejected'],
   ),
   description: 'the query plan, returned if `explain` is true',
 };
 
-export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan: PLAN, warnings }, [
+export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan: PLAN }, [
   'items',
   'revision',
   'plan',
@@ -173,4 +168,4 @@ const group = object({
   values: { type: 'object', additionalProperties: { type: ['number', 'string', 'null'] } },
 });
 
-export const GROUPS = object({ groups: array(group), revision, plan: PLAN, warnings }, ['groups', 'revision', 'plan']);
+export const GROUPS = object({ groups: array(group), revision, plan: PLAN });

@@ -123,7 +123,7 @@ export const RANGE: Operation<'range'> = {
                   'revision',
                 ]),
                 {
-                  ...object({ count: integer, revision, warnings: array(string) }, ['count', 'revision']),
+                  ...object({ count: integer, revision }),
                   description: 'the number of keys in the range, returned with count=true',
                 },
               ],

@@ -220,9 +220,9 @@ test('patch lists the values that a merge patch would discard, also in a dry run
   assert.deepEqual([(await cairn.get('user:1'))!.value, (await cairn.get('user:1:visits'))!.value], [{}, 41]);
 });
 
-test('a query warns of a wildcard that a delete rejects', async () => {
+test('a delete rejects a negated wildcard before it meets an array', async () => {
   const selection = { prefix: 'doc:', filter: { 'tags[]': { $ne: 'keep' } } };
-  assert.match(await send('POST', 'query', selection), /^200 .*"warnings".*not the elements/);
+  assert.match(await send('POST', 'query', selection), /^200 /);
   assert.match(await send('POST', 'query/delete', selection), /^400 .*not the elements/);
 });
 
@@ -304,32 +304,26 @@ test('unfinished keys are sent again under the same session, and only a failed c
   assert.notDeepEqual(requests[4]!.session, requests[1]!.session);
 });
 
-test('a name that looks like array elements gets a warning in a filter, and fails in a patch', async (t) => {
+test('a name that looks like array elements fails in a filter that meets an array, and in a patch', async (t) => {
   const cairn = node.client(t);
   const prefix = 'warned:';
   await cairn.put('warned:1', { items: [{ n: 1 }] });
   const selection = { prefix, filter: { 'items[].n': 1 } };
-  const { warnings } = await cairn.explain(selection);
-  assert.equal(warnings?.length, 1);
-  assert.deepEqual((await cairn.deleteMany(selection)).warnings, warnings);
-  assert.match(await send('POST', 'query/delete', { ...selection, dryRun: true }), /^200.*"warnings":\["the path/);
-  const { err } = await cli('del --prefix warned: --filter {"items[].n":1} --yes');
-  assert.equal(err.match(/not the elements/g)?.length, 1);
+  await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message: /not the elements/ });
+  assert.match((await cli('del --prefix warned: --filter {"items[].n":1} --yes')).err, /not the elements/);
   assert.match(await send('POST', 'query/patch', { prefix, filter: {}, patch: { 'items[0]': {} } }), /^422.*not paths/);
   for (const patch of [{ 'weight [kg]': 1, list: [{ 'a[]': 1 }] }, [{ op: 'add', path: '/a[]', value: 1 }]]) {
-    assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).warnings, undefined);
+    assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).failed, 0);
   }
 });
 
-test('a time with an offset in a range condition gets a warning, which the command prints before it deletes', async (t) => {
+test('a time with an offset in a range condition is refused, and nothing is deleted', async (t) => {
   const cairn = node.client(t);
   await cairn.put('event:1', { at: '2027-01-01T05:00:00.000Z' });
   const selection = { prefix: 'event:', filter: { at: { $lt: '2027-01-01T09:00:00+09:00' } } };
   const utc = /write \\?"2027-01-01T00:00:00\.000Z/;
-  for (const path of ['query', 'aggregate']) assert.match(await send('POST', path, selection), utc);
-  assert.match(await send('POST', 'query/delete', { ...selection, dryRun: true }), utc);
-  const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
-  assert.match((await cairn.deleteMany({ ...selection, dryRun: true })).warnings!.join(), utc);
-  assert.match(String(mock.calls[0]!.arguments[0]), utc);
-  assert.match((await cli(`del --prefix event: --filter ${JSON.stringify(selection.filter)} --dry-run`)).err, utc);
+  for (const path of ['query', 'aggregate', 'query/delete']) assert.match(await send('POST', path, selection), utc);
+  await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message: utc });
+  assert.match((await cli(`del --prefix event: --filter ${JSON.stringify(selection.filter)} --yes`)).err, utc);
+  assert.notEqual(await cairn.get('event:1'), null);
 });

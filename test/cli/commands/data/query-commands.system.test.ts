@@ -77,30 +77,49 @@ test('the patch beside a filter needs no quotes around names, and keeps every di
   assert.equal(await output('get', 'p:1', '-o', 'raw'), '{"n":1.10,"status":"late"}\n');
 });
 
-test('a habit from another store that would silently find nothing gets a warning', async () => {
+test('a habit from another store that would give a wrong result is refused', async () => {
+  await output('put', 'a:1', '{"loc":[1],"items":[{"count":1}]}');
   const cases: [string[], RegExp][] = [
     [['query', '{"id":3}'], /looks like a filter/],
-    [['query', '{n:3}'], /looks like a filter/],
-    [['query', '{user:1}:'], /^$/],
     [['query', 'o:', '--sort', '{total:-1}'], /plain path/],
-    [['index', 'create', 'a b', 'o:', '{total:1,id:1}'], /plain path/],
+    [['index', 'create', 'odd', 'o:', '{total:1,id:1}'], /plain path/],
     [['query', 'o:', '--fields', '{total:1}'], /expected paths such as/],
-    [['query', 'o:', '--fields', 'loc.0'], /cannot select array positions: select the whole array/],
+    [['query', 'a:', '--fields', 'loc.0'], /cannot select array positions: select the whole array/],
     [['del', '--prefix', 'o:', '--filter', '{}', '--yes'], /omit --filter/],
     [['query', 'o:', '--sort', 'kind,id'], /each path separately/],
     [['query', 'o:', '--sort', 'id DESC'], /Leave out the direction/],
     [['aggregate', 'o:', '--group-by', 'kind,id'], /each path separately/],
-    [['aggregate', 'o:', '--sum', 'items[0].count'], /Write \$\.items\[0\]\.count for the position/],
-    [['aggregate', 'o:', '--sum', 'items[*].count'], /no wildcard/],
+    [['aggregate', 'a:', '--sum', 'items[0].count'], /Write \$\.items\[0\]\.count for the position/],
+    [['aggregate', 'a:', '--sum', 'items[*].count'], /not the elements/],
     [['del', '--prefix', 'o:', '--filter', '{"loc.0":null}', '--dry-run'], /Write \$\.loc\[0\] for/],
-    [['query', 'o:', '{"loc.0":1}'], /^[^\n]*Write \$\.loc\[0\] for[^\n]*\n$/],
-    [['watch', 'o:', '--initial', '--limit', '1', '--filter', '{"$or":[{"loc.0":null}]}'], /Write \$\.loc\[0\] for/],
-    [['index', 'create', 'a b', 'o:', 'loc[0]'], /Write \$\.loc\[0\] for/],
-    [['query', 'o:', '{"$.loc[0]":1}', '--sort=-$.loc[1]'], /^$/],
-    [['index', 'create', 'a b', 'o:', 'id:-1'], /Leave out the direction/],
-    [['query', '{user}:', '--sort', '-/a,b', '--sort', 'id'], /^$/],
+    [['query', 'a:', '{"loc.0":1}'], /^[^\n]*Write \$\.loc\[0\] for[^\n]*\n$/],
+    [['index', 'create', 'odd', 'o:', 'loc[0]'], /Write \$\.loc\[0\] for/],
+    [['index', 'create', 'odd', 'o:', 'items[*].sku'], /not the elements/],
+    [['index', 'create', 'odd', 'o:', 'id:-1'], /Leave out the direction/],
   ];
-  for (const [words, warning] of cases) assert.match((await cairn(...words)).err, warning);
+  for (const [words, error] of cases) {
+    const { code, err } = await cairn(...words);
+    assert.equal(code, 2, words.join(' '));
+    assert.match(err, error);
+  }
+  await output('del', 'a:1');
+});
+
+test('a prefix or a name that only resembles such a habit is accepted', async () => {
+  const cases: [string[], RegExp][] = [
+    [['query', '{n:3}'], /looks like a filter/],
+    [['query', '{"id":3}', '{}'], /^$/],
+    [['query', '{user:1}:'], /^$/],
+    [['watch', 'o:', '--initial', '--limit', '1', '--filter', '{"$or":[{"loc.0":null}]}'], /Write \$\.loc\[0\] for/],
+    [['query', 'o:', '{"$.loc[0]":1,"stars.5":1}', '--sort=-$.loc[1]'], /^$/],
+    [['query', '{user}:', '--sort', '-/a,b', '--sort', 'Address 1', '--sort', 'Item Desc'], /^$/],
+    [['aggregate', 'o:', '--sum', 'Weight (kg, net)'], /^$/],
+  ];
+  for (const [words, warning] of cases) {
+    const { code, err } = await cairn(...words);
+    assert.equal(code, 0, err);
+    assert.match(err, warning);
+  }
 });
 
 test('an index is created, used, listed and deleted', async () => {

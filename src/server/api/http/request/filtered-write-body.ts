@@ -4,9 +4,8 @@ import type { FilteredWrite, RunPosition } from '../../../../database/service/fi
 import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.js';
 import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
 import type { Path } from '../../../../encoding/json/filter/path.js';
-import { positionWarnings, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
+import { positionWarning, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
-import { timeWarning } from '../../../../encoding/json/filter/time-warnings.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { pointerTo } from '../../../../encoding/json/pointer.js';
@@ -22,8 +21,6 @@ export type ChangeKind = FilteredWrite['change']['kind'];
 export interface FilteredWriteRequest extends FilteredWrite, RunScope {
   /** The members that a cursor is bound to. */
   readonly parameters: string;
-  /** Only the first step has warnings. */
-  readonly warnings: readonly string[];
 }
 
 export const STEP_KEYS = 5000;
@@ -37,8 +34,8 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = 
   const query = queryOf(members);
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
-  // {"loc.0":{"$ne":5}} matches every array. A warning, as for a query, would arrive after the writes.
-  const ambiguity = positionWarnings(pathsOfFilter(query.filter))[0] ?? wildcardWarning(optionalPaths(query.filter));
+  // {"loc.0":{"$ne":5}} matches every array. A query fails only when it meets one, which may be after some writes.
+  const ambiguity = positionWarning(pathsOfFilter(query.filter)) ?? wildcardWarning(optionalPaths(query.filter));
   if (ambiguity !== null) throw filter.refusal(ambiguity);
   const change = kind === 'patch' ? parsePatch(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
@@ -56,7 +53,6 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = 
     isDry,
     position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
-    warnings: query.cursor === null ? warningsOf(query.filter) : [],
   };
 }
 
@@ -68,10 +64,6 @@ function parseRunId(member: Member | undefined, scope: RunScope): string | null 
     'a run id for the same text of a JSON patch and the same ttl, from this cluster and after its last promotion',
     'A run without its id patches keys again, unless the filter or "ifUnchangedSince" excludes them',
   );
-}
-
-function warningsOf(filter: FilterNode): string[] {
-  return [wildcardWarning(pathsOfFilter(filter)), timeWarning(filter)].filter((warning) => warning !== null);
 }
 
 /**
