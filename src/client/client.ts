@@ -86,7 +86,7 @@ import { queryPage, rangePage } from './pages.js';
 import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.js';
 import { versionOfKey } from './pending-writes.js';
 import { deleteRange } from './range-deletion.js';
-import { boundsOf, listEntries, pagesOf, rangeItems, readRange } from './range.js';
+import { boundsOf, listEntries, pagesOf, rangeItems, uncheckedRangeItems } from './range.js';
 import type {
   BatchSuccess,
   Entry,
@@ -357,7 +357,7 @@ export class BinaryClient {
     const calls: TransactionCalls = {
       read: (keys, read) => this.#readMany(keys, { ...read, consistency: 'linearizable' }),
       range: (range, fields, onTimestamp) =>
-        readRange(this.#calls, { ...range, consistency: 'linearizable' }, fields, onTimestamp),
+        uncheckedRangeItems(this.#calls, { ...range, consistency: 'linearizable' }, fields, onTimestamp),
       boundsOf,
       commit: this.#commit.bind(this),
     };
@@ -744,7 +744,7 @@ export class BinaryClient {
         let revision = 0;
         let key: string | null = null;
         const options = { startKey, endKey, reverse: true, limit: 1, consistency: 'linearizable' } as const;
-        const items = readRange(this.#calls, options, { keysOnly: true }, (at) => (revision = at));
+        const items = uncheckedRangeItems(this.#calls, options, { keysOnly: true }, (at) => (revision = at));
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
       },

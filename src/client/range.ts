@@ -63,12 +63,12 @@ export function rangeItems(
 ): AsyncGenerator<RawRangeItem, void, undefined> {
   return iterate(() => {
     checkMembers(options, CALL_OPTIONS.range, 'options');
-    return readRange(calls, options, { keysOnly }, null);
+    return uncheckedRangeItems(calls, options, { keysOnly }, null);
   });
 }
 
 /** Reads a range whose bounds the client has computed. Such bounds may cross, and then select nothing. */
-export function readRange(
+export function uncheckedRangeItems(
   calls: Calls,
   options: RangeOptions,
   fields: Partial<Pick<RangeRequest, 'keysOnly' | 'everywhere'>>,
