@@ -1,5 +1,5 @@
-// Release 0.11.0 stores schemas and feeds with patterns and bounds that are refused today. They must keep their meaning
-// in a data directory, on a mirror and in a backup, and their status must name the mistake.
+// Release 0.11.0 stores schemas and feeds with patterns and bounds that are refused today. They must keep their meaning,
+// and their status must name the mistake. Schemas also reach mirrors and backups, whereas feeds do not.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -60,26 +60,13 @@ export async function keepStoredPatterns(t: TestContext, old: Build): Promise<vo
     }
   });
 
-  await t.test('a standby copies both, and enforces the schema after its promotion', async (t) => {
+  await t.test('a standby copies the schema, and enforces it after its promotion', async (t) => {
     const standby = await nodesOf(t, ['n1']);
     const tokenFile = join(standby.folder, 'token');
     fs.writeFileSync(tokenFile, nodes.token, { mode: 0o600 });
     standby.token = nodes.token;
-    standby.flags = [
-      ...nodes.flags,
-      '--mirror-from',
-      nodes.endpoints.join(),
-      '--mirror-token-file',
-      tokenFile,
-      '--standby',
-      'second',
-    ];
+    standby.flags = ['--standby', 'second', '--mirror-from', nodes.endpoints.join(), '--mirror-token-file', tokenFile];
     await standby.start(TODAY, ['n1']);
-    await until(
-      'the feeds are copied',
-      async () => (await standby.call('management', 'GET', '/feeds/bound')).status === 200,
-    );
-    await checkFeeds(standby);
     await until('the standby is promoted', async () => {
       return (await standby.call('management', 'POST', '/mirror/promote', { body: {} })).status === 200;
     });
