@@ -93,6 +93,18 @@ test('an import stays within its prefix, and names the line that the node refuse
   await page.getByRole('button', { name: 'Export 1 key', disabled: false }).waitFor();
 });
 
+test('an import counts the written keys of a batch in which one key is rejected', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster, expected } = await openSharedConsole(t, { view: '#/data' });
+  expected.push(/ 422 /);
+  await cluster.call('n1', 'PUT', '/api/v1/schemas/typed:', '{"type":"string"}');
+  await page.getByRole('button', { name: 'Import keys' }).click();
+  await choose(page, '{"a": 1,\n"typed:b": 2,\n"c": 3}');
+  await page.getByRole('button', { name: 'Import 3 keys' }).click();
+  await page.getByRole('alert').getByText('Line 2: ').waitFor();
+  await page.getByText('2 of 3 keys written').waitFor();
+  await cluster.call('n1', 'DELETE', '/api/v1/schemas/typed:');
+});
+
 test('an import leaves locks alone, and names them', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected } = await openSharedConsole(t, { view: '#/data' });
   expected.push(/ 404 /);

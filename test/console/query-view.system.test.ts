@@ -289,6 +289,17 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     assert.match(await send('GET', 'kv/range?prefix=task:&count=true'), /"count":2\b/);
   });
 
+  await t.test('a patch that fails for one key reports its counts', async () => {
+    expected.push(/ 422 /);
+    await putMany('half:', 2, (n) => ({ n, note: n === 0 ? 'text' : {} }));
+    await open({ prefix: 'half:', filter: '{"n":{"$gte":0}}' });
+    await summary('2 keys');
+    await button('Patch…').click();
+    await dialog.getByRole('textbox').fill('{"note":{"seen":true}}');
+    await button('Patch 2 keys', dialog).click();
+    await page.getByText('Patched 1 key. 1 key failed, such as half:0').waitFor();
+  });
+
   await t.test('a user queries what it may read, and changes no index', async () => {
     const secret = fs.readFileSync(path.join(cluster.directory('n1'), 'admin-token'), 'utf8').trim();
     const ann = { user: 'ann', password: 'battery staple' };

@@ -32,6 +32,8 @@ function withoutSpace(text: Uint8Array): string {
 test('a merge patch does what the pseudocode of RFC 7396 does, and keeps the order', () => {
   fc.assert(
     fc.property(fc.option(someModel), someModel, someSpace, someSpace, (target, patch, space, patchSpace) => {
+      // The empty list is a JSON patch, which is refused as a merge patch.
+      fc.pre(textOf(patch) !== '[]');
       const text = target === null ? null : bytes(textOf(target, space));
       const result = new MergePatch(bytes(textOf(patch, patchSpace))).apply(text, MAX_BYTES);
       assert.equal(withoutSpace(result), textOf(mergeModels(target ?? undefined, patch)));

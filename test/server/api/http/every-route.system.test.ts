@@ -6,13 +6,13 @@ import { nothingHappened, send, startApi, type Call } from './every-route.js';
 
 /** Those of RFC 9110 for writes, and one that nobody knows. */
 const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since', 'if-new'];
-/** The management calls of the first release ignore a query and an Idempotency-Key. */
+/** The management calls of the first release ignore an Idempotency-Key, and those that read also ignore a query. */
 const TOLERANT =
   /^(?:(?:GET|HEAD) \/(?:livez|metrics|openapi.json|api\/v1\/cluster)$|(?:POST|DELETE) \/api\/v1\/(?:cluster\/(?:nodes|partitions)|compact))/;
 
 /** A plugin gets the query, and knows its parameters. */
-function takesAnyQuery({ name }: Call): boolean {
-  return TOLERANT.test(name) || name.endsWith('/plugins/{path}');
+function takesAnyQuery(call: Call): boolean {
+  return (TOLERANT.test(call.name) && isRead(call)) || call.name.endsWith('/plugins/{path}');
 }
 
 function isRead({ name }: Call): boolean {
@@ -97,10 +97,11 @@ test('every call refuses JSON members that it does not know and names them', asy
   await nothingHappened(api);
 });
 
-test('every call that takes no body ignores one', async (t) => {
+test('every call that takes no body refuses one, unless it is empty', async (t) => {
   const api = await startApi(t);
   for (const call of api.calls.filter(({ members }) => members === undefined)) {
-    const { status, detail } = await send(call, { body: { surprise: 1 } });
+    assert.equal((await send(call, { body: { surprise: 1 } })).status, 400, call.name);
+    const { status, detail } = await send(call, { body: {} });
     assert.notEqual(status, 400, `${call.name}: ${detail}`);
   }
 });

@@ -248,11 +248,11 @@ test('a body that comes in single bytes is put together, plain and chunked', asy
   }
 });
 
-test('a body on a GET is skipped, and the next request is read in the right place', async (t) => {
+test('a body on a GET is refused, and the next request is read in the right place', async (t) => {
   const fixture = await startFixture(t);
   const requests = `GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello${GET_A}`;
   const { text } = await rawExchange(fixture.port, [requests], (soFar) => statuses(soFar).length === 2);
-  assert.deepEqual(statuses(text), ['404', '404']);
+  assert.deepEqual(statuses(text), ['400', '404']);
 });
 
 test('a reader of NDJSON that stops reading holds little memory, and its scan ends when it leaves', async (t) => {
