@@ -34,6 +34,10 @@ test('JSON with a charset is JSON in a put, a batch, a transaction and the comma
   await cairn('put', 'k:command', TEXTS[0]!, '--content-type', CHARSET);
   assert.equal(await matchCount(client, 'k:'), 4);
   assert.deepEqual(await contentOf(client, 'k:'), Array(4).fill([TEXTS[0], 'application/json']));
+  await client.transaction(async (tx) => {
+    tx.putRaw('own', bytes, { contentType: CHARSET });
+    assert.deepEqual((await tx.get('own'))?.value, { n: 1 });
+  });
   assert.equal((await run(['put', 'k', '{n}', '--content-type', CHARSET])).code, 2);
 });
 

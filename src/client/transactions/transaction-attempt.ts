@@ -4,6 +4,7 @@ import type { WantedKeys } from '../../base/key-latches.js';
 import { contains, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import { rangeText } from '../../base/key-text.js';
 import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.js';
+import { storedType } from '../../encoding/codec/stored-type.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import { updatedEntry, withTtl, type Update } from './buffered-updates.js';
@@ -262,7 +263,9 @@ export class TransactionAttempt implements Transaction {
   putRaw(key: Key, bytes: Uint8Array, options: TransactionPutRawOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPutRaw, 'options');
     const { contentType = BYTES_TYPE, ...expiry } = options;
-    this.#put(key, { bytes: givenBytes(bytes, 'bytes'), contentType }, expiry);
+    const given = givenBytes(bytes, 'bytes');
+    // The transaction's own reads must see the type that the node will store.
+    this.#put(key, { bytes: given, contentType: storedType(contentType, given) || JSON_TYPE }, expiry);
   }
 
   #put(key: Key, content: Pick<RawEntry, 'bytes' | 'contentType'>, options: TransactionPutOptions): void {

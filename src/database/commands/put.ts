@@ -1,7 +1,6 @@
-import { isJsonType } from '../../base/media-type.js';
 import { MAX_TTL_SECONDS } from '../../base/times.js';
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import { jsonProblem } from '../../encoding/codec/json-scan.js';
+import { storedType } from '../../encoding/codec/stored-type.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
 import { isNever, NEVER, type Put, type Retry } from './command.js';
@@ -63,15 +62,6 @@ export function plainPut(
 
 export function isPlainPut({ contentType, expiry, condition }: Put): boolean {
   return contentType === '' && isNever(expiry) && condition === null;
-}
-
-/**
- * JSON is stored without a content type. Clients may name it all the same, in any spelling. Bytes that are not JSON
- * keep a type such as `application/json; charset=utf-16`, because backups may hold such values.
- */
-export function storedType(contentType: string | null | undefined, value: Uint8Array): string {
-  if (!contentType || contentType === 'application/json') return '';
-  return isJsonType(contentType) && jsonProblem(value, 0, value.length) === null ? '' : contentType;
 }
 
 /** Decodes a put. The caller has hashed its `key`. */

@@ -1,12 +1,13 @@
 import { invalidRequest, errorOrThrow, CairnError } from '../../../base/errors.js';
 import { mediaTypeOf } from '../../../base/media-type.js';
 import { jsonProblem, type JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { storedType } from '../../../encoding/codec/stored-type.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { NEVER, type Put } from '../../../database/commands/command.js';
 import type { Condition } from '../../../database/commands/condition.js';
 import { needsWrite } from '../../../database/commands/command-spec.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
-import { putOf, storedType } from '../../../database/commands/put.js';
+import { putOf } from '../../../database/commands/put.js';
 import { contentTypeProblem, keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
 import type { HttpRequest } from '../../../ports/http.js';

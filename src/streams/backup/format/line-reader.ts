@@ -1,8 +1,8 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../base/times.js';
-import { storedType } from '../../../database/commands/put.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
+import { storedType } from '../../../encoding/codec/stored-type.js';
 import { isEscaped, unescaped } from '../../../encoding/import/escaped-json.js';
 import type { EtcdFields } from '../../../storage/lsm/record.js';
 import { UsualPutReader } from './usual-put.js';
