@@ -17,17 +17,27 @@ import type { UnaryRequest } from './unary-call.js';
 import { NO_OPTIONS, type Calls } from './calls.js';
 import { mayHaveUser, readRights } from './rights.js';
 import { sendTxn } from './transactions/txn.js';
+import type { OrderedWrite } from './write-order.js';
 
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
+  addKey(order: OrderedWrite, operation: Operation): void;
   isDeletion(operation: Operation): boolean;
   routeTo(calls: Calls, operation: Operation): Channels;
   encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
 }
 
+/** The operations that go to one node. */
+interface Part<Operation> {
+  readonly operations: readonly Operation[];
+  readonly route: Channels;
+  readonly order?: OrderedWrite;
+}
+
 const FIELDS: Form<BatchFields> = {
   keyOf: ({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES,
+  addKey: (order, fields) => order.add(FIELDS.keyOf(fields)),
   isDeletion: ({ put }) => !put,
   routeTo: (calls, fields) => calls.routeTo(FIELDS.keyOf(fields)),
   encode: (id, operations, session) => encodeRequestFrame({ id, batch: { operations: [...operations] }, session }),
@@ -35,6 +45,7 @@ const FIELDS: Form<BatchFields> = {
 
 const SPANS: Form<PutSpans> = {
   keyOf: ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
+  addKey: (order, { key, keyStart, keyLength }) => order.add(key, keyStart, keyLength),
   isDeletion: () => false,
   routeTo: (calls, { key, keyStart, keyLength }) => calls.routeTo(key, keyStart, keyLength),
   encode: encodeBatchFrame,
@@ -86,8 +97,10 @@ function send<Operation>(
     if (positions === undefined) parts.set(route, [i]);
     else positions.push(i);
   }
-  if (parts.size <= 1 || calls.isClosed)
-    return sendPart(calls, form, operations, options, parts.keys().next().value ?? calls.pool);
+  if (parts.size <= 1 || calls.isClosed) {
+    const route = parts.keys().next().value ?? calls.pool;
+    return sendPart(calls, form, partOf(calls, form, operations, route), options);
+  }
   const sending = sendParts(calls, form, operations, parts, copyOptions(options, CALL_OPTIONS.call));
   return calls.whileUnderWay(sending, versionsOfBatch(form, operations));
 }
@@ -103,38 +116,57 @@ function versionsOfBatch<Operation>(
     });
 }
 
-/** Sends each leader its part. `parts` maps each route to the positions of its operations. */
+function partOf<Operation>(
+  calls: Calls,
+  form: Form<Operation>,
+  operations: readonly Operation[],
+  route: Channels,
+): Part<Operation> {
+  const order = calls.newOrder();
+  for (const operation of operations) form.addKey(order, operation);
+  return { operations, route, order };
+}
+
+/** Sends each leader its part. `routes` maps each route to the positions of its operations. */
 async function sendParts<Operation>(
   calls: Calls,
   form: Form<Operation>,
   operations: readonly Operation[],
-  parts: ReadonlyMap<Channels, readonly number[]>,
+  routes: ReadonlyMap<Channels, readonly number[]>,
   given: CallOptions,
 ): Promise<BatchResult[]> {
-  let options = given;
-  const asked = [...parts.keys()].find(({ ready }) => ready !== null) ?? calls.pool;
-  if (mayHaveUser(asked)) {
-    const { clock } = calls.ports;
-    const dueMs = clock.monotonicMs() + calls.limitsOf(given).deadlineMs;
-    const { write } = await readRights(calls, given, asked);
-    options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
-    // If a key is forbidden, a single node must reject the whole batch. Other nodes would write their parts.
-    const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
-    if (!mayWriteAll) return sendPart(calls, form, operations, options, asked, true);
+  // The parts take their places before the rights are read, so that no later write passes them.
+  const parts = Array.from(routes, ([route, positions]) => {
+    const own = positions.map((i) => operations[i]!);
+    return { positions, ...partOf(calls, form, own, route) };
+  });
+  try {
+    let options = given;
+    const asked = parts.find(({ route }) => route.ready !== null)?.route ?? calls.pool;
+    if (mayHaveUser(asked)) {
+      const { clock } = calls.ports;
+      const dueMs = clock.monotonicMs() + calls.limitsOf(given).deadlineMs;
+      const { write } = await readRights(calls, given, asked);
+      options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
+      // If a key is forbidden, a single node must reject the whole batch. Other nodes would write their parts.
+      const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
+      if (!mayWriteAll) return await sendPart(calls, form, { operations, route: asked }, options, true);
+    }
+    const results: BatchResult[] = [];
+    await Promise.all(
+      parts.map(async (part) => {
+        // Other parts may have succeeded, so the results tell which part has failed.
+        const answers = await sendPart(calls, form, part, options, true).catch((error: unknown): BatchResult[] => {
+          if (!(error instanceof ClientError)) throw error;
+          return part.positions.map(() => ({ error }));
+        });
+        part.positions.forEach((position, i) => (results[position] = answers[i]!));
+      }),
+    );
+    return results;
+  } finally {
+    for (const { order } of parts) order?.end();
   }
-  const results: BatchResult[] = [];
-  await Promise.all(
-    Array.from(parts, async ([route, positions]) => {
-      const part = positions.map((i) => operations[i]!);
-      // Other parts may have succeeded, so the results tell which part has failed.
-      const answers = await sendPart(calls, form, part, options, route, true).catch((error: unknown): BatchResult[] => {
-        if (!(error instanceof ClientError)) throw error;
-        return positions.map(() => ({ error }));
-      });
-      positions.forEach((position, i) => (results[position] = answers[i]!));
-    }),
-  );
-  return results;
 }
 
 async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOptions): Promise<BatchResult[]> {
@@ -149,15 +181,15 @@ async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOpt
 function sendPart<Operation>(
   calls: Calls,
   form: Form<Operation>,
-  operations: readonly Operation[],
+  { operations, route, order }: Part<Operation>,
   options: CallOptions,
-  route: Channels,
   isPartOfCall = false,
 ): Promise<BatchResult[]> {
   /** A result that no retry can change stays, even if its partition fails the retry of the batch. */
   const settled: BatchResult[] = [];
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
+    order,
     ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
     check: () => checkKeyCount(operations.length),
     encode: (id, session) => form.encode(id, operations, session),

@@ -1,4 +1,5 @@
 import { allowManyListeners } from './abort-listeners.js';
+import { IdMap } from '../base/id-map.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
 import type { Channel } from './connection/channel.js';
@@ -17,6 +18,7 @@ import { type Channels, EndpointPool } from './connection/pool.js';
 import type { ScanRoute } from './connection/replica-set.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { SessionSlots } from './session-slots.js';
+import { OrderedWrite, type WriteChains } from './write-order.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
@@ -46,6 +48,7 @@ export class Calls {
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly slots: SessionSlots;
   readonly writes = new PendingWrites();
+  readonly #chains: WriteChains = new IdMap();
   #callCount = 0;
   /** Set while `close` waits for the calls in flight. */
   #onIdle: (() => void) | null = null;
@@ -123,6 +126,11 @@ export class Calls {
     return (isRouted ? this.#leaders?.ofScan(range) : null) ?? { route: this.pool, waitFor: (page) => page };
   }
 
+  /** Pass the result to `unary` as the `order` of a request, or end it. */
+  newOrder(): OrderedWrite {
+    return new OrderedWrite(this.#chains);
+  }
+
   limitsOf(options: CallOptions): CallLimits {
     if (options === NO_OPTIONS) return this.#limits;
     const { deadlineMs = this.#limits.deadlineMs, signal } = options;
@@ -149,7 +157,10 @@ export class Calls {
     request: UnaryRequest<T>,
     runsWhileClosing = false,
   ): Promise<T> {
-    if (this.isClosed && !(runsWhileClosing && !this.pool.isClosed)) throw closedError();
+    if (this.isClosed && !(runsWhileClosing && !this.pool.isClosed)) {
+      request.order?.end();
+      throw closedError();
+    }
     const isNoted = this.consistency.isStale && !request.isRead;
     const limits = this.limitsOf(options);
     const { promise } = new UnaryCall(

@@ -23,6 +23,7 @@ import type { ClientPorts } from './client-ports.js';
 import type { VersionsOf } from './pending-writes.js';
 import type { Channels } from './connection/pool.js';
 import type { NamedWrite, SessionSlots } from './session-slots.js';
+import type { OrderedWrite } from './write-order.js';
 
 export interface CallLimits {
   /** The limit for the call, or for each page of a range or a watch. */
@@ -45,6 +46,8 @@ export interface UnaryRequest<T> {
   readonly followsWrites?: boolean;
   /** Set for a write that stores keys, so that `deleteRange` knows them (pending-writes.ts). */
   readonly versionsOf?: VersionsOf<T>;
+  /** Set for a write that keeps its place among the client's writes to the same keys. The call ends it. */
+  readonly order?: OrderedWrite | undefined;
   /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
@@ -67,6 +70,7 @@ interface SilentAttempt {
 const LONGEST_REPEATED_MS = 30 * 60_000;
 /** On a slow link, a larger request can hold up the ping behind it. */
 const MAX_SMALL_FRAME_BYTES = 64 << 10;
+const BEHIND_WRITE = "this client's earlier write to the same key has not ended";
 
 /**
  * A request with one response, which is retried where that is safe. A read can always be retried. A write is retried if
@@ -156,6 +160,7 @@ export class UnaryCall<T> implements Call, Expiring {
     const channel = this.#channel;
     channel?.forget(this.#id);
     this.#channel = null;
+    this.#request.order?.returned();
     if (response.error) {
       const error = clientError(errorFromWire(response.error));
       this.#request.onError?.(error);
@@ -203,6 +208,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   lost(executed: 'no' | 'unknown', cause: Error): void {
     this.#channel = null;
+    this.#request.order?.returned();
     const outcome = executed === 'no' || this.#request.isRead ? 'not_executed' : 'unknown';
     const error = new UnavailableError('unavailable', `the connection was lost: ${cause.message}`, outcome, { cause });
     if (outcome === 'not_executed') this.#resend(error);
@@ -290,6 +296,8 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** Runs in callbacks of connections and timers, where nobody could catch an encoding error. */
   #send(channel: Channel): void {
+    const { order } = this.#request;
+    if (order?.waitsBefore(channel, this) === true) return;
     this.#wasSentWithSlot = this.#slot !== null && (channel.server.versionMinor ?? 0) > MINOR_WITHOUT_SESSIONS;
     if (this.#isUncertain && !this.#wasSentWithSlot) {
       this.#fail(this.#lastError);
@@ -305,6 +313,14 @@ export class UnaryCall<T> implements Call, Expiring {
       return;
     }
     this.#channel = channel;
+    order?.sent(channel);
+  }
+
+  /** Goes on after a wait for an earlier write, which has cost no attempt. */
+  resume(): void {
+    if (this.#settled) return;
+    this.#attempts--;
+    this.#attempt();
   }
 
   /** Handles a node that can't serve the call now: tries another node, or retries a busy node after a pause. */
@@ -347,7 +363,8 @@ export class UnaryCall<T> implements Call, Expiring {
     const channel = this.#channel;
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed`;
     if (channel === null) {
-      const reason = this.#lastError === null ? 'no endpoint answered' : this.#lastError.message;
+      const isBehindWrite = this.#request.order?.isWaiting === true;
+      const reason = isBehindWrite ? BEHIND_WRITE : (this.#lastError?.message ?? 'no endpoint answered');
       if (this.#isUncertain) this.#fail(new DeadlineError('deadline_exceeded', `${passed}: ${reason}`, 'unknown'));
       else this.#fail(unavailable(`${passed}: ${reason}`, this.#lastError));
       return;
@@ -373,6 +390,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #settle(): void {
     this.#settled = true;
+    this.#request.order?.end();
     if (this.#slot !== null) this.#slots!.giveBack(this.#slot);
     if (this.#channel !== null) this.#abandon(this.#channel, this.#id);
     this.#channel = null;

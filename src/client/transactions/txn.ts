@@ -10,6 +10,7 @@ import { withinPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { longListProblem } from '../../base/txn-lengths.js';
 import type { Calls } from '../calls.js';
 import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.js';
+import type { Channels } from '../connection/pool.js';
 import { ClientError, clientError } from '../errors.js';
 import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from '../fields.js';
 import { found } from '../found.js';
@@ -25,6 +26,7 @@ import {
 import { requireProtocol } from '../require-protocol.js';
 import type { RawTxnResult, TxnAnswer, TxnResult } from '../results.js';
 import type { UnaryRequest } from '../unary-call.js';
+import type { OrderedWrite } from '../write-order.js';
 
 export type TxnFields = NonNullable<RequestFields['txn']>;
 type CompareFields = NonNullable<TxnFields['compare']>[number];
@@ -51,7 +53,9 @@ export function sendTxn(
   isOfLock = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
   const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
+  const route = calls.routeTo(firstKeyOf(txn));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
+    order: isOfLock ? undefined : orderOf(calls, operations, route),
     isRead: operations.every(({ get }) => get),
     ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
     versionsOf: (answer) => {
@@ -71,7 +75,15 @@ export function sendTxn(
     encode: (id, session) => encodeRequestFrame({ id, txn, session }),
     decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
   };
-  return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, isOfLock);
+  return calls.unary(options, route, request, isOfLock);
+}
+
+/** The keys of other leaders do not count, or transactions that share a hot key would run one at a time. */
+function orderOf(calls: Calls, operations: readonly OperationFields[], route: Channels): OrderedWrite {
+  const order = calls.newOrder();
+  for (const key of operations.flatMap((operation) => operation.delete?.key ?? storedKeyOf(operation)))
+    if (operations.length === 1 || calls.routeTo(key) === route) order.add(key);
+  return order;
 }
 
 /** `ownsBytes`: as in `batchFields`, for the operations of `success`. */

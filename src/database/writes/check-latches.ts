@@ -1,20 +1,10 @@
 import { CairnError } from '../../base/errors.js';
-import { KeyLatches, type LatchRequest } from '../../base/key-latches.js';
 import type { Clock } from '../../ports/clock.js';
-import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
-
-/** Like the limit of bytes, this limit applies to all partitions together. Further writes are rejected. */
-const MAX_WAITING = 16_384;
-
-/** The latches of one write. */
-export interface WriteLatches {
-  readonly request: LatchRequest;
-  /** Null if the write did not have to wait. Rejects when the write has waited for too long. */
-  readonly acquired: Promise<void> | null;
-}
+import { TimedLatches, type WriteLatches } from './timed-latches.js';
 
 /**
  * Keeps a key unchanged while a worker checks its next value against a schema. The result of a patch or
@@ -25,16 +15,13 @@ export interface WriteLatches {
  * releases its latches before it waits for a transaction's lock, which rules out a deadlock.
  */
 export class CheckLatches {
-  readonly #latches = new KeyLatches();
-  readonly #clock: Pick<Clock, 'setTimer'>;
+  readonly #latches: TimedLatches;
   readonly #maxWaitMs: number;
-  readonly #quota: QueueQuota;
 
   /** `maxWaitMs` is how long a client's write may wait. */
   constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number, queuePool: QueuePool) {
-    this.#clock = clock;
     this.#maxWaitMs = maxWaitMs;
-    this.#quota = queuePool.quota('writes that wait for schema checks of their keys', MAX_WAITING);
+    this.#latches = new TimedLatches('writes that wait for schema checks of their keys', clock, queuePool, tooLate);
   }
 
   /** Whether the work names a latched key. Allocates nothing while no value is being checked. */
@@ -56,33 +43,11 @@ export class CheckLatches {
     for (const key of keys) wanted.set(keyName(key), isExclusive);
     if (held !== null && wanted.size === held.request.keys.size) return { request: held.request, acquired: null };
     this.release(held);
-    let onAcquired = (): void => undefined;
-    const request = this.#latches.acquire(wanted, () => onAcquired());
-    if (request.missingKeys === 0) return { request, acquired: null };
-    return { request, acquired: this.#wait(work, new Promise((resolve) => (onAcquired = resolve))) };
+    return this.#latches.acquireFor(work, wanted, work.kind === 'step' ? work.maxWaitMs : this.#maxWaitMs);
   }
 
   release(held: WriteLatches | null): void {
     if (held !== null) this.#latches.release(held.request);
-  }
-
-  async #wait(work: Work, acquired: Promise<void>): Promise<void> {
-    const bytes = workSpecOf(work).bytes(work);
-    const refusal = this.#quota.refusal(bytes);
-    if (refusal !== null) throw refusal;
-    this.#quota.add(bytes);
-    const maxWaitMs = work.kind === 'step' ? work.maxWaitMs : this.#maxWaitMs;
-    try {
-      await new Promise<void>((resolve, reject) => {
-        const timer = this.#clock.setTimer(Math.max(0, maxWaitMs), () => reject(tooLate(work, maxWaitMs)));
-        void acquired.then(() => {
-          timer.cancel();
-          resolve();
-        });
-      });
-    } finally {
-      this.#quota.remove(bytes);
-    }
   }
 }
 

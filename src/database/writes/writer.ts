@@ -36,7 +36,7 @@ import { ResponseMemory } from '../../ports/response-memory.js';
 import { SliceScheduler } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
 import type { QueuePool } from '../../ports/queue-pool.js';
-import { CheckLatches, type WriteLatches } from './check-latches.js';
+import { CheckLatches } from './check-latches.js';
 import { repeating, type Repeat } from './discarded-writes.js';
 import { EvaluationState } from './evaluation-state.js';
 import { ExpiryCleanup, type ExpiryCleanupOptions } from './expiry-cleanup.js';
@@ -47,7 +47,9 @@ import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { PatchAdmission } from './patch-admission.js';
 import { RangeCheck } from './range-check.js';
+import { SessionOrder } from './session-order.js';
 import { addsData, changesUserKeysAnew, workSpecOf, type Work } from './step.js';
+import type { WriteLatches } from './timed-latches.js';
 import type { ValueValidator } from './value-validator.js';
 
 /**
@@ -104,6 +106,7 @@ export class Writer {
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
   readonly #checkLatches: CheckLatches;
+  readonly #sessionOrder: SessionOrder;
   readonly #expiryCleanup: ExpiryCleanup;
   readonly #locks: LockTable;
   readonly #validator: ValueValidator;
@@ -123,6 +126,7 @@ export class Writer {
     this.#rangeSlice = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'elapsed' });
     this.#patches = new PatchAdmission(clock, queuePool);
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, queuePool);
+    this.#sessionOrder = new SessionOrder(clock, queuePool);
     this.#expiryCleanup = new ExpiryCleanup(options, (partition, step) => this.execute(partition, step));
     this.#locks = locks;
     this.#validator = validator;
@@ -154,7 +158,7 @@ export class Writer {
     const spec = workSpecOf(work);
     const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.limits);
     if (refusal !== null) return refusal;
-    if ((!spec.isLong || this.#patches.hasTime) && !this.#checkLatches.isContended(work)) {
+    if (!this.#mustQueue(work, spec.isLong)) {
       const outcome = this.#attempt(group, work, null, done);
       if (outcome === 'locked') return this.#locks.wait(group, spec.own(work), done);
       if (outcome !== 'needs-fetch') return outcome;
@@ -170,12 +174,18 @@ export class Writer {
    */
   writeNow(partition: number, command: Command, done: Done, repeat?: Repeat): CairnError | 'later' | null {
     const spec = specOf(command);
-    if ((spec.isLong && !this.#patches.hasTime) || this.#checkLatches.isContended(command)) return 'later';
+    if (this.#mustQueue(command, spec.isLong)) return 'later';
     const group = this.#host.groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
     if (refusal !== null) return refusal;
     const outcome = this.#attempt(group, command, null, done, true, repeat);
     return outcome === null || outcome instanceof CairnError ? outcome : 'later';
+  }
+
+  #mustQueue(work: Work, isLong: boolean): boolean {
+    return (
+      (isLong && !this.#patches.hasTime) || this.#checkLatches.isContended(work) || this.#sessionOrder.isBehind(work)
+    );
   }
 
   /**
@@ -327,11 +337,13 @@ export class Writer {
     const spec = workSpecOf(work);
     const fetched = new Fetched(group.trackedReads);
     if (waitedSinceMs !== undefined) fetched.rangeCheck = this.#keptChecks.get(work) ?? null;
+    const turn = this.#sessionOrder.acquire(work, this.#maxQueuedMs(work));
     let latches: WriteLatches | null = null;
     try {
       for (let fetches = 0, repeats = 0; repeats <= MAX_REPEATS; fetches++) {
         const { rowCount } = fetched;
         try {
+          if (fetches === 0 && turn?.acquired) await turn.acquired;
           const keys = fetches === 0 ? this.#checkLatches.contendedKeys(work) : this.#validator.uncheckedKeys;
           if (keys.length > 0) latches = this.#checkLatches.acquire(work, keys, latches);
           // After a wait the keys have other values, so the last evaluation is of no use.
@@ -375,6 +387,7 @@ export class Writer {
     } finally {
       fetched.close();
       this.#checkLatches.release(latches);
+      this.#sessionOrder.release(turn);
     }
   }
 

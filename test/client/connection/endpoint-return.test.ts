@@ -102,7 +102,7 @@ test('a client returns ever more rarely to a node that knows all leaders, but re
   assert.ok(refusals > 3 && refusals < 12, `${refusals} refusals`);
 });
 
-/** The client has just returned to n1, while n2 has not answered a put yet. A later put has been called. */
+/** The client has just returned to n1, while n2 has not answered a put yet. A put of another key has been called. */
 async function returnedWithWriteAtN2() {
   const cluster = await clientAtN1();
   await leaveN1(cluster);
@@ -114,7 +114,7 @@ async function returnedWithWriteAtN2() {
   cluster.holding.clear();
   while ((await nodeOfGet(cluster)) !== 'n1') await cluster.scheduler.runFor(50);
   cluster.requests.length = 0;
-  return { cluster, id, later: cluster.client.put('a', 'new') };
+  return { cluster, id, later: cluster.client.put('b', 'new') };
 }
 
 test('after a return, new writes wait for those on the old connection, and reads do not', async () => {

@@ -41,7 +41,7 @@ export class BatchForwarding {
   }
 
   write(batch: Batch, done: Done): void {
-    const { map, route } = this.#options;
+    const { map, route, router } = this.#options;
     if (BATCH_SPEC.bytes(batch) > MAX_BATCH_BYTES) {
       BATCH_SPEC.submit(batch, route, done);
       return;
@@ -49,7 +49,7 @@ export class BatchForwarding {
     const byNode = new Map<string, Part[]>();
     const write: CommandRoute['write'] = (partition, command, partDone) => {
       const leader = map.leaderOf(partition);
-      if (leader === null || leader.isLocal) {
+      if (leader === null || leader.isLocal || !router.mayWriteTo(partition, leader.nodeId)) {
         route.write(partition, command, partDone);
         return;
       }
@@ -68,11 +68,13 @@ export class BatchForwarding {
   async #forward(nodeId: string, parts: readonly Part[]): Promise<void> {
     const { router, splitting, onWrite } = this.#options;
     const deadlineMs = router.deadlineMs();
+    const sequence = router.nextSequence();
     for (const { partition } of parts) onWrite?.(partition);
+    const attempts = parts.map(({ partition }) => router.lanes[partition]!.begin(nodeId));
     const operations = parts.flatMap(({ batch }) => batch.operations);
     const outcome = await this.#call(nodeId, { ...parts[0]!.batch, operations }, deadlineMs);
     let next = 0;
-    for (const { partition, batch, done } of parts) {
+    for (const [i, { partition, batch, done }] of parts.entries()) {
       const { length } = batch.operations;
       const results =
         outcome instanceof CairnError
@@ -81,8 +83,15 @@ export class BatchForwarding {
       next += length;
       // A refusal applies to the whole part.
       const isRefused = results[0] instanceof CairnError && wasNotTaken(results[0], results[0] === outcome);
-      if (isRefused || exceedsEntry(results[0]!)) router.resume(splitting.callOf(partition, deadlineMs, batch, done));
-      else done(batchAnswer(results));
+      attempts[i]!(isRefused);
+      if (!isRefused && !exceedsEntry(results[0]!)) {
+        done(batchAnswer(results));
+        continue;
+      }
+      const call = splitting.callOf(partition, deadlineMs, batch, done);
+      call.sequence = sequence;
+      if (isRefused) router.refused(call, results[0] as CairnError, nodeId);
+      else router.resume(call);
     }
   }
 

@@ -14,6 +14,9 @@ export const ONLY_ID = 1;
 /** Called when an attempt was refused with nothing executed, so that another one may follow. */
 export type Refused = (error: CairnError) => void;
 
+/** Tells the lane of a write (write-lane.ts) that an attempt has ended. */
+export type EndAttempt = (wasRejected: boolean) => void;
+
 /**
  * One call on its way to the leader of its partition. It owns its bytes, so the router can try it
  * again. It ends once: with an answer of the local service, when `answered` returns null, or with
@@ -23,6 +26,10 @@ export abstract class RoutedCall {
   readonly partition: number;
   /** The deadline, on the monotonic clock. */
   readonly deadlineMs: number;
+  /** Orders the writes that have the same deadline. */
+  sequence = 0;
+  /** This is set while an attempt of a write is under way. */
+  endAttempt: EndAttempt | null = null;
   attempts = 0;
   /** Why the last attempt failed. */
   lastError: CairnError | null = null;
@@ -91,6 +98,7 @@ export abstract class RoutedCall {
     if (this.isEnded) return false;
     this.isEnded = true;
     this.timer?.cancel();
+    this.endAttempt?.(false);
     const { onEnded } = this;
     this.onEnded = null;
     onEnded?.(this);

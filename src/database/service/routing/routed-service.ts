@@ -84,10 +84,7 @@ export class RoutedService implements Service {
   readonly #repeat: Repeat = (command, done, discard) => {
     const deadlineMs = this.#router.deadlineMs(discard.pending.appendedAtMs);
     const call = this.#splitting.callOf(primaryPartitionOf(command), deadlineMs, command, done);
-    const isOver = this.#options.clock.monotonicMs() >= deadlineMs || !call.isWanted;
-    if (isOver) return this.#router.refused(call, discard, this.nodeId);
-    // The group must first remove all discarded entries, which an evaluation would still see.
-    queueMicrotask(() => this.#router.resume(call));
+    this.#router.repeat(call, discard);
   };
 
   constructor(options: RoutedServiceOptions) {
@@ -222,10 +219,10 @@ export class RoutedService implements Service {
   #writePart(partition: number, command: Command, done: Done): void {
     const { isAlone } = this.#map;
     let refusal: CairnError | null = null;
-    this.#router.sendWaitingWrites(partition);
     // The hot path: a command that is taken in this step needs no copy (2 us, a twentieth of a
     // put).
-    if (isAlone || this.#map.leaderOf(partition)?.isLocal === true) {
+    const isLeader = isAlone || this.#map.leaderOf(partition)?.isLocal === true;
+    if (isLeader && this.#router.mayWriteTo(partition, this.nodeId)) {
       const taken = this.#local.writeNow(partition, command, done, isAlone ? undefined : this.#repeat);
       if (taken === null) return;
       if (taken !== 'later') {

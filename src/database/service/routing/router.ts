@@ -19,6 +19,7 @@ import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
 import type { RemoteGets } from '../../reads/quorum-reads/remote-gets.js';
 import type { LocalService } from '../service.js';
 import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.js';
+import { WriteLane } from './write-lane.js';
 
 export interface RouterOptions {
   /** Serves this node's own replicas. */
@@ -51,8 +52,8 @@ export class Router {
   readonly #map: PartitionMap;
   readonly #clock: Clock;
   readonly #reader = new HotResponseReader();
-  /** For each partition, the writes that have found no leader, in the order of their arrival. */
-  readonly #leaderless = new Map<number, Set<RoutedCall>>();
+  readonly lanes: readonly WriteLane[];
+  #lastSequence = 0;
 
   constructor(options: RouterOptions) {
     const { queuePool = new QueuePool(), maxCalls = DEFAULT_MAX_CALLS, maxBytes } = options;
@@ -61,52 +62,98 @@ export class Router {
     this.#nodeId = options.local.nodeId;
     this.#map = options.map;
     this.#clock = options.clock;
+    this.lanes = Array.from(
+      { length: options.local.partitionCount },
+      (_, partition) => new WriteLane(this.#nodeId, this.#clock, () => this.#sendWaitingWrites(partition)),
+    );
   }
 
   deadlineMs(beganMs: number = this.#clock.monotonicMs()): number {
     return beganMs + this.#options.requestTimeoutMs;
   }
 
+  nextSequence(): number {
+    return ++this.#lastSequence;
+  }
+
   start(call: RoutedCall): void {
+    if (!call.isRead) return this.#startWrite(call, false);
     const leader = this.#map.leaderOf(call.partition);
     // The local service has its own limits.
     if (leader?.isLocal === true || this.#isServedHere(call, call.needsLeader)) this.#runLocal(call);
-    else if (this.#admit(call) && !this.#joinRound(call, leader)) this.#attempt(call, leader);
+    else if (this.#admit(call) && !this.#joinRound(call, leader)) this.#attemptRead(call, leader);
   }
 
-  /** Call it before another write, which would otherwise pass the writes that wait for their next attempt. */
-  sendWaitingWrites(partition: number): void {
-    const calls = this.#leaderless.size === 0 ? undefined : this.#leaderless.get(partition);
-    if (calls === undefined || this.#map.leaderOf(partition) === null) return;
-    this.#leaderless.delete(partition);
-    for (const call of calls) {
+  /** Starts a write that has used up some of its time, so it is timed even if it runs here. */
+  resume(call: RoutedCall): void {
+    const { refusal } = call;
+    if (refusal !== null) call.fail(refusal);
+    else if (this.#admit(call)) this.#startWrite(call, true);
+  }
+
+  /** Sends a discarded write to the next leader, before the writes that have arrived after it. */
+  repeat(call: RoutedCall, discard: CairnError): void {
+    call.lastError = discard;
+    if (!this.#admit(call)) return;
+    this.#wait(call);
+    // The group must first remove all discarded entries, which an evaluation would still see.
+    queueMicrotask(() => this.#sendWaitingWrites(call.partition));
+  }
+
+  /** Whether a new write can go to the node without passing an earlier write. Sends the waiting writes first. */
+  mayWriteTo(partition: number, nodeId: string): boolean {
+    const lane = this.lanes[partition]!;
+    if (lane.first !== undefined) this.#sendWaitingWrites(partition);
+    return lane.first === undefined && lane.admits(nodeId);
+  }
+
+  #startWrite(call: RoutedCall, isAdmitted: boolean): void {
+    call.sequence = this.nextSequence();
+    const nodeId = this.#targetOf(call);
+    const maySend = nodeId !== null && this.mayWriteTo(call.partition, nodeId);
+    // The local service has its own limits.
+    if (!isAdmitted && !(maySend && nodeId === this.#nodeId) && !this.#admit(call)) return;
+    if (maySend) this.#sendWrite(call, nodeId);
+    else this.#wait(call);
+  }
+
+  /** The node that refused may have named a leader that the map does not know yet. */
+  #targetOf({ partition, hint, refusedBy }: RoutedCall): string | null {
+    const leader = this.#map.leaderOf(partition);
+    const isOutdated = leader === null || (!leader.isLocal && leader.nodeId === refusedBy);
+    return hint !== '' && isOutdated ? hint : (leader?.nodeId ?? null);
+  }
+
+  #sendWrite(call: RoutedCall, nodeId: string): void {
+    call.endAttempt = this.lanes[call.partition]!.begin(nodeId);
+    if (nodeId === this.#nodeId) this.#runLocal(call);
+    else this.#forward(nodeId, call);
+  }
+
+  #sendWaitingWrites(partition: number): void {
+    const lane = this.lanes[partition]!;
+    for (let call = lane.first; call !== undefined; call = lane.first) {
+      const nodeId = this.#targetOf(call);
+      if (nodeId === null || !lane.admits(nodeId)) return;
+      lane.remove(call);
       call.timer!.cancel();
-      this.#endWait(call);
+      const error = this.#errorAfterWait(call);
+      if (error === null) this.#sendWrite(call, nodeId);
+      else call.fail(error);
     }
   }
 
   /** The first attempt of a get shares its request with other gets. Returns false if that is not possible. */
   #joinRound(call: RoutedCall, leader: PartitionLeader | null): boolean {
-    if (!call.isRead || leader === null) return false;
-    const get = call.asRemoteGet(() => this.#attempt(call, this.#map.leaderOf(call.partition)));
+    if (leader === null) return false;
+    const get = call.asRemoteGet(() => this.#attemptRead(call, this.#map.leaderOf(call.partition)));
     if (get === null || this.#options.remoteGets?.add(call.partition, leader.nodeId, get) !== true) return false;
     this.stats.forwardedCalls++;
     return true;
   }
 
-  /** Starts a call that has used up some of its time, so it is timed even if it runs here. */
-  resume(call: RoutedCall): void {
-    if (this.#admit(call)) this.#attemptAfterWait(call);
-  }
-
-  #attemptAfterWait(call: RoutedCall): void {
-    const { refusal } = call;
-    if (refusal === null) this.#attempt(call, this.#map.leaderOf(call.partition));
-    else call.fail(refusal);
-  }
-
-  #isServedHere({ isRead, partition }: RoutedCall, needsLeader: boolean): boolean {
-    return isRead && this.#map.hasReplica(partition) && (!needsLeader || this.#map.isLed(partition));
+  #isServedHere({ partition }: RoutedCall, needsLeader: boolean): boolean {
+    return this.#map.hasReplica(partition) && (!needsLeader || this.#map.isLed(partition));
   }
 
   /** Returns false if there is no room for the call. It then fails after the caller's step. */
@@ -138,36 +185,19 @@ export class Router {
     return () => this.quota.remove(bytes);
   }
 
-  #attempt(call: RoutedCall, leader: PartitionLeader | null): void {
+  #attemptRead(call: RoutedCall, leader: PartitionLeader | null): void {
     if (!call.needsLeader) {
       this.#askReplica(call);
       return;
     }
-    // The node that refused may have named a leader that the map does not know yet.
     const { hint, refusedBy } = call;
     // The local replica may have been removed without knowing it. Then the leader refuses its reads,
     // but can serve them itself.
     const isRefusedHere = refusedBy === this.#nodeId && hint !== '' && leader !== null;
+    const nodeId = this.#targetOf(call);
     if (leader?.isLocal === true || (this.#isServedHere(call, true) && !isRefusedHere)) this.#runLocal(call);
-    else if (call.isRead && this.#map.hasReplica(call.partition) && !isRefusedHere) this.#wait(call);
-    else if (hint !== '' && (leader === null || leader.nodeId === refusedBy)) this.#forward(hint, call);
-    else if (leader !== null) this.#forward(leader.nodeId, call);
-    else if (call.isRead) this.#wait(call);
-    else this.#waitInOrder(call);
-  }
-
-  #waitInOrder(call: RoutedCall): void {
-    const { partition } = call;
-    const calls = this.#leaderless.get(partition) ?? new Set();
-    this.#leaderless.set(partition, calls.add(call));
-    const check = (): void => {
-      if (this.#map.leaderOf(partition) !== null) return this.sendWaitingWrites(partition);
-      const error = this.#isOver(call) ? this.#noLeaderError(call) : call.refusal;
-      if (error === null) return this.#pause(call, check);
-      calls.delete(call);
-      call.fail(error);
-    };
-    this.#pause(call, check);
+    else if (nodeId === null || (this.#map.hasReplica(call.partition) && !isRefusedHere)) this.#wait(call);
+    else this.#forward(nodeId, call);
   }
 
   /**
@@ -236,6 +266,8 @@ export class Router {
     call.timer?.cancel();
     call.timer = null;
     if (call.isEnded) return;
+    call.endAttempt?.(true);
+    call.endAttempt = null;
     this.stats.retries++;
     call.lastError = error;
     call.refusedBy = nodeId;
@@ -265,24 +297,37 @@ export class Router {
   }
 
   #wait(call: RoutedCall): void {
-    if (this.#clock.monotonicMs() >= call.deadlineMs) call.fail(this.#noLeaderError(call));
-    else this.#pause(call, () => this.#endWait(call));
+    if (this.#clock.monotonicMs() >= call.deadlineMs) return call.fail(this.#noLeaderError(call));
+    if (!call.isRead) {
+      call.sequence ||= this.nextSequence();
+      this.lanes[call.partition]!.add(call);
+    }
+    this.#pause(call);
   }
 
-  #pause(call: RoutedCall, then: () => void): void {
+  #pause(call: RoutedCall): void {
     const leftMs = Math.max(0, call.deadlineMs - this.#clock.monotonicMs());
     const pauseMs = Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * RETRY_GROWTH ** call.attempts++, leftMs);
-    call.timer = this.#clock.setTimer(pauseMs, then);
+    call.timer = this.#clock.setTimer(pauseMs, () => this.#endPause(call));
   }
 
-  #endWait(call: RoutedCall): void {
-    if (!call.isRead) this.sendWaitingWrites(call.partition);
-    if (this.#isOver(call)) call.fail(this.#noLeaderError(call));
-    else this.#attemptAfterWait(call);
+  #endPause(call: RoutedCall): void {
+    const error = this.#errorAfterWait(call);
+    if (error !== null) {
+      if (!call.isRead) this.lanes[call.partition]!.remove(call);
+      call.fail(error);
+    } else if (call.isRead) this.#attemptRead(call, this.#map.leaderOf(call.partition));
+    else {
+      // The write stays in its lane until the writes before it have left.
+      this.#pause(call);
+      this.#sendWaitingWrites(call.partition);
+    }
   }
 
-  #isOver(call: RoutedCall): boolean {
-    return this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted;
+  /** Null unless the call is too late, no longer wanted, or no longer allowed. */
+  #errorAfterWait(call: RoutedCall): CairnError | null {
+    const isOver = this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted;
+    return isOver ? this.#noLeaderError(call) : call.refusal;
   }
 
   #notAnswered(call: RoutedCall): CairnError {

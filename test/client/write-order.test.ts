@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { BinaryClient } from '../../src/client/client.js';
+import { ScriptedCluster } from './scripted-cluster.js';
+
+const WRITES: Record<string, (client: BinaryClient, key: string) => Promise<unknown>> = {
+  put: (client, key) => client.put(key, 1),
+  patch: (client, key) => client.patch(key, { a: 1 }),
+  delete: (client, key) => client.delete(key),
+  increment: (client, key) => client.increment(key),
+  batch: (client, key) => client.batch([{ put: `${key}:other`, value: 1 }, { delete: key }]),
+  'atomic batch': (client, key) => client.batch([{ put: `${key}:other`, value: 1 }, { delete: key }], { atomic: true }),
+};
+
+/** The client has found the leader n2, while its first node n1 has not answered a write of the key `a`. */
+async function withWriteAtN1(write = WRITES['put']!) {
+  const cluster = new ScriptedCluster();
+  const { client, scheduler, requests } = cluster;
+  cluster.leaders = [2];
+  await scheduler.run(client.connect());
+  cluster.holding.add('n1');
+  write(client, 'a').catch(() => undefined);
+  await scheduler.runFor(10);
+  const { id } = requests.at(-1)!;
+  cluster.holding.clear();
+  while (cluster.lastNode !== 'n2') await scheduler.run(client.put('unrelated', 1));
+  requests.length = 0;
+  return { cluster, endFirst: () => cluster.send('n1', { id, error: { code: 'invalid_request', message: 'no' } }) };
+}
+
+test('each kind of write waits for each kind of write to its key on another connection', async () => {
+  for (const [earlierName, earlier] of Object.entries(WRITES)) {
+    for (const [laterName, later] of Object.entries(WRITES)) {
+      const { cluster, endFirst } = await withWriteAtN1(earlier);
+      const writing = later(cluster.client, 'a');
+      await cluster.scheduler.run(later(cluster.client, 'b'));
+      assert.equal(cluster.requests.length, 1, `${laterName} after ${earlierName}`);
+      endFirst();
+      await cluster.scheduler.run(writing);
+      assert.equal(cluster.lastNode, 'n2');
+    }
+  }
+});
+
+test('the writes that have waited go out together, in their order', async () => {
+  const { cluster, endFirst } = await withWriteAtN1();
+  const values = Array.from({ length: 1000 }, (_, i) => String(i));
+  for (const value of values) cluster.client.put('a', Number(value)).catch(() => undefined);
+  cluster.holding.add('n2');
+  endFirst();
+  await cluster.scheduler.runFor(20);
+  assert.deepEqual(
+    cluster.requests.map(({ put }) => Buffer.from(put!.value!).toString()),
+    values,
+  );
+});
+
+test('a write that ends while it waits is not sent, and the next write still waits for the first', async () => {
+  const { cluster, endFirst } = await withWriteAtN1();
+  const { client, scheduler, requests } = cluster;
+  const [second, third] = [client.put('a', 2, { deadlineMs: 50 }), client.put('a', 3)];
+  await assert.rejects(scheduler.run(second), { outcome: 'not_executed', message: /earlier write to the same key/ });
+  await scheduler.runFor(20);
+  assert.equal(requests.length, 0);
+  endFirst();
+  await scheduler.run(third);
+  assert.equal(requests.length, 1);
+});
