@@ -1,6 +1,6 @@
 import { invalidRequest, errorOrThrow, CairnError } from '../../../base/errors.js';
 import { mediaTypeOf } from '../../../base/media-type.js';
-import { jsonProblem, type JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { jsonProblem, OPEN_BRACE, SPACE, type JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { storedType } from '../../../encoding/codec/stored-type.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { NEVER, type Put } from '../../../database/commands/command.js';
@@ -39,6 +39,7 @@ import {
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 
+const FIRST_OF_BYTE_ORDER_MARK = 0xef;
 /** A look at the first member costs the same for a value of any size. */
 const HEAD_BYTES = 64;
 /** The first group is a byte order mark in Latin-1. */
@@ -120,11 +121,10 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
 }
 
 function putRaw(exchange: Exchange, key: Key, raw: Omit<Put, 'kind' | 'key'>): void {
-  const type = mediaTypeOf(raw.contentType);
-  if (type !== BYTES_TYPE && isEnvelope(raw.value)) {
+  if (mayBeginObject(raw.value) && mediaTypeOf(raw.contentType) !== BYTES_TYPE && isEnvelope(raw.value)) {
     throw new CairnError(
       'unsupported_media_type',
-      `the body is {"value": ...}, but the Content-Type ${type} would store all of it as raw bytes; ` +
+      `the body is {"value": ...}, but the Content-Type ${raw.contentType} would store all of it as raw bytes; ` +
         `send application/json to store its "value". To store these bytes, send ${BYTES_TYPE}, or use the cairn command`,
     );
   }
@@ -218,6 +218,12 @@ export function putProblem(
     valueProblem(value.length, maxValueBytes) ??
     (contentType === '' ? checkJson(value, 0, value.length) : null)
   );
+}
+
+/** The first byte spares most raw values any further test. */
+function mayBeginObject(body: Uint8Array): boolean {
+  const first = body[0] ?? 0;
+  return first === OPEN_BRACE || first <= SPACE || first === FIRST_OF_BYTE_ORDER_MARK;
 }
 
 /** Whether the bytes are the JSON body of a PUT. A document with other members, such as a "unit", is ordinary data. */
