@@ -3,7 +3,6 @@ import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { IndexDefinitionJson } from '../base/query-json.js';
 import { shareAcrossCopies } from './class-identity.js';
-import type { BatchResult } from './results.js';
 
 /**
  * What became of a write whose call failed.
@@ -80,6 +79,16 @@ export class InvalidRequestError extends ClientError {
 export function invalid(code: 'invalid_request' | 'invalid_key' | 'too_large', message: string): InvalidRequestError {
   return new InvalidRequestError(code, message, 'not_executed');
 }
+
+/** The result of an operation that was written. */
+export interface BatchSuccess {
+  readonly revision: number;
+  readonly deleted: boolean;
+  readonly error?: undefined;
+}
+
+/** The result of one operation in a `BatchError`: its revision, or its error. */
+export type BatchResult = BatchSuccess | { readonly error: ClientError };
 
 /** Operations of a batch have failed, and the others were written. `cause` is the error of the first that failed. */
 export class BatchError extends ClientError {

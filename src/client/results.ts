@@ -1,4 +1,4 @@
-import type { ClientError } from './errors.js';
+export type { BatchResult, BatchSuccess } from './errors.js';
 
 export interface Entry<T> {
   readonly value: T;
@@ -66,16 +66,6 @@ export interface ListEntry {
   /** For a stale read: an upper bound on how outdated the list is. Omitted if it is 0. */
   readonly stalenessMs?: number;
 }
-
-/** The result of an operation that was written. */
-export interface BatchSuccess {
-  readonly revision: number;
-  readonly deleted: boolean;
-  readonly error?: undefined;
-}
-
-/** The result of one operation in a `BatchError`: its revision, or its error. */
-export type BatchResult = BatchSuccess | { readonly error: ClientError };
 
 /** `Result` is a TxnResult or a RawTxnResult. */
 export interface TxnAnswer<Result> {
