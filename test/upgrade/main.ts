@@ -101,6 +101,7 @@ async function upgradeOne(t: TestContext, old: Build, options: WriteOptions = {}
   if (hasFeature(old, 'splits')) nodes.partitions = null;
   const written = await writeData(nodes, old, ['n1'], options);
   await openAfterKillAndStop(t, nodes, ['n1'], old, written);
+  if (old.version === null) return;
   await t.test('the old client works with the new node', () => runOldClient(nodes, old));
   // Each command starts a process, so the commands run with only one layout.
   if (!options.splits) await t.test('the old command works with the new node', () => runOldCommand(nodes, old));

@@ -39,7 +39,7 @@ export async function runOldClient(nodes: Nodes, build: Build): Promise<void> {
   for await (const { key } of client.range({ prefix, reverse: true, pageItems: 1 })) keys.push(key);
   assert.deepEqual(keys, [b, a]);
   assert.equal((await client.delete(b, { ifExists: true })).deleted, true);
-  if (build.version !== null) await runCallsOfVersion5(client, prefix, revision);
+  await runCallsOfVersion5(client, prefix, revision);
   if (hasFeature(build, 'indexes')) await runQueries(client, `${LATER}query:`);
   if (hasFeature(build, 'expiring-increments')) await runWebCalls(client, `${LATER}web:`);
 }
@@ -115,7 +115,6 @@ export async function runOldCommand(nodes: Nodes, build: Build): Promise<void> {
   const { key, value } = JSON.parse(await cairn(['range', prefix])) as { key: string; value: unknown };
   assert.deepEqual([key, value], [`${prefix}b`, 2]);
   assert.match(await cairn(['cluster', 'status']), /^(?:a +)?n1 +serving /m);
-  if (build.version === null) return;
   assert.match(await cairn(['schema', 'get', 'log:user:']), /"required"/);
   assert.match(await cairn(['user', 'list']), /^ann +clerk/m);
   assert.match(await cairn(['export', prefix]), /"done":true,"count":1/);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { BatchOperation, CairnClient } from '../../src/client/index.js';
+import type { BatchOperation, BatchResult, CairnClient } from '../../src/client/index.js';
 import { until, valueOf } from '../integration/data-directory.js';
 import { backUpSettings, backUpTo, startBackup } from './backups.js';
 import { clientUrl, hasFeature, type Build } from './builds.js';
@@ -192,7 +192,9 @@ async function writeValues(client: CairnClient, prefix: string): Promise<void> {
     return { put: `${prefix}item:${i}`, value: valueOf(prefix, i, 60), ...(i % 10 === 5 && LONG_TTL) };
   });
   await surely(async () => {
-    for (const { error } of await client.batch(items)) if (error !== undefined) throw error;
+    // The clients of releases up to 0.11.0 report a failed operation only in its result.
+    const results: readonly BatchResult[] = await client.batch(items);
+    for (const { error } of results) if (error !== undefined) throw error;
   });
   await surely(() => client.delete(`${prefix}item:0`));
 }
