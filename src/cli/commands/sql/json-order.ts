@@ -9,9 +9,10 @@ interface PlanNode {
   readonly type?: unknown;
   readonly name?: unknown;
   readonly qname?: { readonly path?: readonly string[] };
-  readonly return_type?: { readonly type_info?: { readonly alias?: string } };
+  readonly return_type?: { readonly id: string; readonly type_info?: { readonly alias?: string } };
   readonly null_order?: string;
   readonly expression?: PlanNode;
+  readonly child?: PlanNode;
   readonly left?: PlanNode;
   readonly input?: PlanNode;
   readonly children?: readonly PlanNode[];
@@ -51,5 +52,8 @@ function orderedBy({
   if (COMPARISON.test(String(type))) return left ?? input ?? children?.[0];
   const called = String(qname?.path?.at(-1) ?? name);
   if (ORDERS_FIRST_ARGUMENT.test(called)) return children?.[0];
-  return ORDERS_SECOND_ARGUMENT.test(called) ? children?.[1] : undefined;
+  if (!ORDERS_SECOND_ARGUMENT.test(called)) return undefined;
+  // Version 1 casts this argument to text.
+  const second = children?.[1];
+  return second?.return_type?.id === 'VARCHAR' ? (second.child ?? second) : second;
 }
