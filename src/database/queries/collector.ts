@@ -155,7 +155,9 @@ export class PageCollector implements Collects {
       const values = sortFields[i]!;
       const start = rank.fieldsLength;
       const end = (rank.fieldsLength = writeSortKey(values, rank.fields, start));
-      const needsUncutKey = end - start > MIN_CUT_KEY_BYTES && isExact === true && isCut(rank.fields, start);
+      const mayBeCut = isExact === true && end - start > MIN_CUT_KEY_BYTES;
+      // The length identifies a cut string without a search for its end.
+      const needsUncutKey = mayBeCut && (end - start === MAX_ORDER_KEY_BYTES || isCut(rank.fields, start));
       if (isDescending) invert(rank.fields, start, end);
       if (!needsUncutKey) continue;
       // The cut key excludes most values, which saves copying them.
