@@ -131,6 +131,16 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     await page.getByRole('listitem').getByText('{"type":"object"}').waitFor();
   });
 
+  await t.test('a restored schema shows its pattern of another dialect', async () => {
+    await send('PUT', 'schemas/tag:?restored=true', { pattern: '\\Av2' });
+    await open('schemas');
+    await page.reload();
+    await page.getByText('check its patterns').waitFor();
+    await page.getByRole('link', { name: 'tag:', exact: true }).click();
+    await page.getByText('has no special meaning').waitFor();
+    await send('DELETE', 'schemas/tag:');
+  });
+
   await t.test('a backup is started and stopped, and the page writes the command that restores it', async () => {
     await page.getByRole('link', { name: 'Backups' }).click();
     await button('Start a backup').click();
