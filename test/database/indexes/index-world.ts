@@ -7,6 +7,7 @@ import type { Revision } from '../../../src/base/times.js';
 import type { Answer, Command, Outcome } from '../../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
 import type { Node } from '../../../src/server/node/node.js';
+import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import type { Step } from '../../../src/database/writes/step.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
@@ -133,6 +134,16 @@ export function hold(kind: { readonly prototype: Step }, isHeld: () => boolean =
     return isHeld() ? new CairnError('overloaded', 'held by the test') : refusal.apply(this, given);
   });
   return () => held.mock.restore();
+}
+
+/** Keeps all intents open until the returned function is called. A resolve may also share the entry of another write. */
+export function holdResolves(): () => void {
+  const release = hold(ResolveStep);
+  const join = mock.method(ResolveStep.prototype, 'join', () => false);
+  return () => {
+    release();
+    join.mock.restore();
+  };
 }
 
 export function reset(): void {

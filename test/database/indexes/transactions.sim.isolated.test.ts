@@ -5,10 +5,9 @@ import { prefixRange } from '../../../src/base/key-ranges.js';
 import type { Txn } from '../../../src/database/commands/command.js';
 import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
 import { BuildStep } from '../../../src/database/indexes/index-steps.js';
-import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
 import { keysOf, query } from '../queries/query-world.js';
-import { hold, IndexWorld, keyOf, PARTITIONS, reset } from './index-world.js';
+import { hold, holdResolves, IndexWorld, keyOf, PARTITIONS, reset } from './index-world.js';
 
 afterEach(reset);
 
@@ -20,7 +19,7 @@ function locking(world: IndexWorld, keys: readonly string[], value: unknown, opt
 
 /** Commits the transaction, and keeps its intent open until `resolve` is called. */
 async function committed(world: IndexWorld, txn: Txn): Promise<{ revision: number; resolve: () => void }> {
-  const resolve = hold(ResolveStep);
+  const resolve = holdResolves();
   const revision = await world.written(txn);
   assert.equal(world.node.transactions.records.of(0).intents.size, 1);
   return { revision, resolve };
@@ -92,7 +91,7 @@ test('a build waits for an intent from before its index, also in a partition wit
 
 test('a later leader waits for such an intent too', async () => {
   const world = await IndexWorld.started(5, 3);
-  const resolve = hold(ResolveStep);
+  const resolve = holdResolves();
   await world.written(locking(world, world.keysOf(0, 1), { n: 1 }));
   await world.create('n', 'n');
   await world.scheduler.runFor(300);

@@ -3,8 +3,7 @@ import { afterEach, mock, test } from 'node:test';
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
 import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.js';
 import { AdoptStep } from '../../../../src/database/schemas/adopt-step.js';
-import { ResolveStep } from '../../../../src/database/transactions/resolve-step.js';
-import { hold, reset } from '../../../database/indexes/index-world.js';
+import { hold, holdResolves, reset } from '../../../database/indexes/index-world.js';
 import { FilteredWriter } from '../../../../sim/cluster/queries/filtered-writing.js';
 import { Prng } from '../../../../sim/prng.js';
 import { Reached } from '../../../../sim/cluster/reached.js';
@@ -39,7 +38,7 @@ async function play(nodes: number, scene: Scene): Promise<Reached> {
 
 /** Commits a transaction whose intent in partition 0 stays open until the returned function is called. */
 async function commitLocked(staged: StagedQueries, key: string, value: unknown): Promise<() => void> {
-  const release = hold(ResolveStep);
+  const release = holdResolves();
   await staged.store({ [staged.keysOf(1, 1)[0]!]: value, [key]: value });
   return release;
 }
