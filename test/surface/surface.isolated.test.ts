@@ -7,13 +7,13 @@ const built = await builtSurface();
 
 test('the product has every line of the public surface', () => {
   const lost = without(listed, built);
-  const remedy = 'Programs rely on them. Bring them back, if need be as aliases (docs/reference/compatibility.md)';
+  const remedy = 'Bring them back. If users gain from their removal, delete the lines, and add a row to the changelog';
   assert.ok(lost.length === 0, `the product has lost these lines of ${SURFACE_FILE}. ${remedy}:\n${lost.join('\n')}`);
 });
 
 test('the file has every line of the product', () => {
   const added = without(built, listed);
-  const remedy = 'If they are meant to stay for good, run `npm run surface`';
+  const remedy = 'If they are meant to be public, run `npm run surface`';
   assert.ok(added.length === 0, `${SURFACE_FILE} lacks these lines. ${remedy}:\n${added.join('\n')}`);
 });
 

@@ -11,7 +11,7 @@ import { checkBackup, checkData, checkState } from './check-data.js';
 import { checkFixture, fixturesOf } from './fixtures.js';
 import { mirrorAcrossBuilds, replaceStandby } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
-import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js';
+import { runOldClient, runOldCommand } from './old-programs.js';
 import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
@@ -62,8 +62,6 @@ describe('releases', { concurrency: 4 }, () => {
     test(`a standby that can grow replaces a standby of ${old.name}`, slowTestOptions(old), (t) =>
       replaceStandby(t, old),
     );
-    // Earlier releases have no list of their surface.
-    test(`the public surface has every line of ${old.name}`, () => checkOldSurface(old));
   }
   // Run ids came with the release of version 18.
   for (const old of built.filter((build) => (build.version ?? 0) >= 18)) {

@@ -1,22 +1,11 @@
 // What programs do with the client and the command of a release. The node is one of today's build,
 // and alone: it never loses its leadership, so every call has one right answer.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import type { CairnClient } from '../../src/client/index.js';
-import { listedSurface, SURFACE_FILE, without } from '../surface/surface.js';
 import { hasFeature, TODAY, type Build } from './builds.js';
 import { FIXTURE_KEY_NAME } from './encryption.js';
 import type { Nodes } from './nodes.js';
-import { RELEASES } from './releases.js';
 import { LATER } from './stored-state.js';
-
-/** test/surface/ compares the product with today's list. This finds a line that was deleted from both. */
-export function checkOldSurface({ name }: Build): void {
-  const { commit } = RELEASES.find((release) => release.name === name)!;
-  const options = { cwd: TODAY.root, encoding: 'utf8', maxBuffer: Infinity } as const;
-  const released = execFileSync('git', ['show', `${commit}:${SURFACE_FILE}`], options);
-  assert.deepEqual(without(released.trimEnd().split('\n'), listedSurface()), []);
-}
 
 export async function runOldClient(nodes: Nodes, build: Build): Promise<void> {
   const client = nodes.client(build);
