@@ -22,7 +22,6 @@ import type { OrderedWrite } from './write-order.js';
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
-  addKey(order: OrderedWrite, operation: Operation): void;
   isDeletion(operation: Operation): boolean;
   routeTo(calls: Calls, operation: Operation): Channels;
   encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
@@ -32,12 +31,11 @@ interface Form<Operation> {
 interface Part<Operation> {
   readonly operations: readonly Operation[];
   readonly route: Channels;
-  readonly order?: OrderedWrite;
+  readonly place?: OrderedWrite;
 }
 
 const FIELDS: Form<BatchFields> = {
   keyOf: ({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES,
-  addKey: (order, fields) => order.add(FIELDS.keyOf(fields)),
   isDeletion: ({ put }) => !put,
   routeTo: (calls, fields) => calls.routeTo(FIELDS.keyOf(fields)),
   encode: (id, operations, session) => encodeRequestFrame({ id, batch: { operations: [...operations] }, session }),
@@ -45,7 +43,6 @@ const FIELDS: Form<BatchFields> = {
 
 const SPANS: Form<PutSpans> = {
   keyOf: ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
-  addKey: (order, { key, keyStart, keyLength }) => order.add(key, keyStart, keyLength),
   isDeletion: () => false,
   routeTo: (calls, { key, keyStart, keyLength }) => calls.routeTo(key, keyStart, keyLength),
   encode: encodeBatchFrame,
@@ -122,9 +119,7 @@ function partOf<Operation>(
   operations: readonly Operation[],
   route: Channels,
 ): Part<Operation> {
-  const order = calls.newOrder();
-  for (const operation of operations) form.addKey(order, operation);
-  return { operations, route, order };
+  return { operations, route, place: calls.order.begin(() => operations.map((each) => form.keyOf(each))) };
 }
 
 /** Sends each leader its part. `routes` maps each route to the positions of its operations. */
@@ -165,7 +160,7 @@ async function sendParts<Operation>(
     );
     return results;
   } finally {
-    for (const { order } of parts) order?.end();
+    for (const { place } of parts) calls.order.end(place!);
   }
 }
 
@@ -181,7 +176,7 @@ async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOpt
 function sendPart<Operation>(
   calls: Calls,
   form: Form<Operation>,
-  { operations, route, order }: Part<Operation>,
+  { operations, route, place }: Part<Operation>,
   options: CallOptions,
   isPartOfCall = false,
 ): Promise<BatchResult[]> {
@@ -189,7 +184,7 @@ function sendPart<Operation>(
   const settled: BatchResult[] = [];
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
-    order,
+    place,
     ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
     check: () => checkKeyCount(operations.length),
     encode: (id, session) => form.encode(id, operations, session),

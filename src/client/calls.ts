@@ -1,5 +1,4 @@
 import { allowManyListeners } from './abort-listeners.js';
-import { IdMap } from '../base/id-map.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
 import type { Channel } from './connection/channel.js';
@@ -18,7 +17,7 @@ import { type Channels, EndpointPool } from './connection/pool.js';
 import type { ScanRoute } from './connection/replica-set.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { SessionSlots } from './session-slots.js';
-import { OrderedWrite, type WriteChains } from './write-order.js';
+import { WriteOrder } from './write-order.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
@@ -48,7 +47,7 @@ export class Calls {
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly slots: SessionSlots;
   readonly writes = new PendingWrites();
-  readonly #chains: WriteChains = new IdMap();
+  readonly order = new WriteOrder();
   #callCount = 0;
   /** Set while `close` waits for the calls in flight. */
   #onIdle: (() => void) | null = null;
@@ -90,7 +89,7 @@ export class Calls {
     const mayChangeCluster = !pool.cluster.isRequired;
     this.pool = new EndpointPool({ ...pool, isOptional: false, mayChangeCluster, onConnected }, ports);
     const endpointReturn = new EndpointReturn(this.pool, ports);
-    this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
+    this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool, () => this.order.disturb());
     this.#failover = new Failover(this.pool, ports.clock, this.#leaders);
   }
 
@@ -126,11 +125,6 @@ export class Calls {
     return (isRouted ? this.#leaders?.ofScan(range) : null) ?? { route: this.pool, waitFor: (page) => page };
   }
 
-  /** Pass the result to `unary` as the `order` of a request, or end it. */
-  newOrder(): OrderedWrite {
-    return new OrderedWrite(this.#chains);
-  }
-
   limitsOf(options: CallOptions): CallLimits {
     if (options === NO_OPTIONS) return this.#limits;
     const { deadlineMs = this.#limits.deadlineMs, signal } = options;
@@ -158,7 +152,7 @@ export class Calls {
     runsWhileClosing = false,
   ): Promise<T> {
     if (this.isClosed && !(runsWhileClosing && !this.pool.isClosed)) {
-      request.order?.end();
+      if (request.place !== undefined) this.order.end(request.place);
       throw closedError();
     }
     const isNoted = this.consistency.isStale && !request.isRead;

@@ -277,7 +277,7 @@ export class BinaryClient {
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
       versionsOf: versionOfKey(keyBytes),
-      order: this.#calls.newOrder().add(keyBytes),
+      place: this.#calls.order.begin(() => [keyBytes]),
       encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
       decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
     });
@@ -314,7 +314,7 @@ export class BinaryClient {
     const fields = { key: bytesOf(key, 'key'), ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(fields.key), {
       isRead: false,
-      order: this.#calls.newOrder().add(fields.key),
+      place: this.#calls.order.begin(() => [fields.key]),
       encode: (id, session) => encodeRequestFrame({ id, delete: fields, session }),
       decode: (response) => {
         const answer = wanted(response.delete, response);
@@ -817,7 +817,7 @@ export class BinaryClient {
     return this.#calls.unary(options, this.#calls.routeTo(key), {
       isRead: false,
       versionsOf: versionOfKey(key),
-      order: this.#calls.newOrder().add(key),
+      place: this.#calls.order.begin(() => [key]),
       encode: (id, session) =>
         isPlain
           ? encodePlainPut(id, key, value, session)

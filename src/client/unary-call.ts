@@ -47,7 +47,7 @@ export interface UnaryRequest<T> {
   /** Set for a write that stores keys, so that `deleteRange` knows them (pending-writes.ts). */
   readonly versionsOf?: VersionsOf<T>;
   /** Set for a write that keeps its place among the client's writes to the same keys. The call ends it. */
-  readonly order?: OrderedWrite | undefined;
+  readonly place?: OrderedWrite | undefined;
   /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
@@ -160,7 +160,6 @@ export class UnaryCall<T> implements Call, Expiring {
     const channel = this.#channel;
     channel?.forget(this.#id);
     this.#channel = null;
-    this.#request.order?.returned();
     if (response.error) {
       const error = clientError(errorFromWire(response.error));
       this.#request.onError?.(error);
@@ -208,7 +207,6 @@ export class UnaryCall<T> implements Call, Expiring {
 
   lost(executed: 'no' | 'unknown', cause: Error): void {
     this.#channel = null;
-    this.#request.order?.returned();
     const outcome = executed === 'no' || this.#request.isRead ? 'not_executed' : 'unknown';
     const error = new UnavailableError('unavailable', `the connection was lost: ${cause.message}`, outcome, { cause });
     if (outcome === 'not_executed') this.#resend(error);
@@ -296,8 +294,8 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** Runs in callbacks of connections and timers, where nobody could catch an encoding error. */
   #send(channel: Channel): void {
-    const { order } = this.#request;
-    if (order?.waitsBefore(channel, this) === true) return;
+    const { place } = this.#request;
+    if (place?.order.mustWait(place, this.#pool, channel, this) === true) return;
     this.#wasSentWithSlot = this.#slot !== null && (channel.server.versionMinor ?? 0) > MINOR_WITHOUT_SESSIONS;
     if (this.#isUncertain && !this.#wasSentWithSlot) {
       this.#fail(this.#lastError);
@@ -313,7 +311,7 @@ export class UnaryCall<T> implements Call, Expiring {
       return;
     }
     this.#channel = channel;
-    order?.sent(channel);
+    place?.order.sent(place, channel);
   }
 
   /** Goes on after a wait for an earlier write, which has cost no attempt. */
@@ -349,6 +347,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #mayRetry(error: ClientError): boolean {
     this.#lastError = error;
+    this.#request.place?.order.returned(this.#request.place);
     if (this.#attempts < this.#limits.maxAttempts && !this.#pool.isClosed) return true;
     this.#fail(error);
     return false;
@@ -363,7 +362,7 @@ export class UnaryCall<T> implements Call, Expiring {
     const channel = this.#channel;
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed`;
     if (channel === null) {
-      const isBehindWrite = this.#request.order?.isWaiting === true;
+      const isBehindWrite = Boolean(this.#request.place?.blocked);
       const reason = isBehindWrite ? BEHIND_WRITE : (this.#lastError?.message ?? 'no endpoint answered');
       if (this.#isUncertain) this.#fail(new DeadlineError('deadline_exceeded', `${passed}: ${reason}`, 'unknown'));
       else this.#fail(unavailable(`${passed}: ${reason}`, this.#lastError));
@@ -390,7 +389,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #settle(): void {
     this.#settled = true;
-    this.#request.order?.end();
+    this.#request.place?.order.end(this.#request.place);
     if (this.#slot !== null) this.#slots!.giveBack(this.#slot);
     if (this.#channel !== null) this.#abandon(this.#channel, this.#id);
     this.#channel = null;

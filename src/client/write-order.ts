@@ -4,91 +4,141 @@
 // So the pending writes of each key form a chain, and a write is sent only on the connection that carries its
 // predecessor. Otherwise the write waits until the predecessor is sent there too, or has ended (rule
 // one-client-keeps-its-order). Keys are told apart by their hashes, because a collision only makes a write wait.
+//
+// The chains would cost a tenth of a put. They are needless while each write goes out at once, on the same connection as
+// the last write of its route. So they are built only after a *disturbance*, until the writes of that time have ended.
 
 import { xxHash32 } from '../base/hash.js';
-import { IdMap } from '../base/id-map.js';
 import type { Channel } from './connection/channel.js';
+import type { Channels } from './connection/pool.js';
 
 /** One key of a write, in the chain of that key. */
 interface Link {
-  /** The hash of the key. */
-  readonly id: number;
+  readonly hash: number;
   readonly write: OrderedWrite;
-  /** The write's link for its previous key. */
-  readonly sibling: Link | null;
   earlier: Link | null;
   later: Link | null;
 }
 
-/** The newest link of each chain. */
-export type WriteChains = IdMap<Link>;
-
-/** The place of one write among its client's writes to the same keys. Add all keys in the step of the call. */
+/** The place of one write among the writes of its client. Only `WriteOrder` changes the fields. */
 export class OrderedWrite {
-  readonly #chains: WriteChains;
-  #lastLink: Link | null = null;
+  readonly order: WriteOrder;
+  readonly sequence: number;
+  /** Null once the write has ended. */
+  keys: (() => readonly Uint8Array[]) | null;
+  /** Null until the write is in the chains of its keys. */
+  links: Link[] | null = null;
   /** The connection that carries the current attempt. */
-  #channel: Channel | null = null;
+  channel: Channel | null = null;
   /** The link whose predecessor this write waits for, and the function that tries again. */
-  #blocked: { readonly link: Link; readonly resume: () => void } | null = null;
+  blocked: { readonly link: Link; readonly resume: () => void } | null = null;
+  /** The neighbours among all pending writes. */
+  older: OrderedWrite | null = null;
+  newer: OrderedWrite | null = null;
 
-  constructor(chains: WriteChains) {
-    this.#chains = chains;
+  constructor(order: WriteOrder, sequence: number, keys: () => readonly Uint8Array[]) {
+    this.order = order;
+    this.sequence = sequence;
+    this.keys = keys;
+  }
+}
+
+export class WriteOrder {
+  /** The newest link of each chain. */
+  readonly #chains = new Map<number, Link>();
+  readonly #lastChannels = new WeakMap<Channels, Channel>();
+  #oldest: OrderedWrite | null = null;
+  #newest: OrderedWrite | null = null;
+  #lastSequence = 0;
+  #lastTriedSequence = 0;
+  /** The writes up to this sequence began before the last disturbance. */
+  #disturbedSequence = 0;
+
+  /** Call it in the step of the user's call, and end the result. */
+  begin(keys: () => readonly Uint8Array[]): OrderedWrite {
+    const write = new OrderedWrite(this, ++this.#lastSequence, keys);
+    write.older = this.#newest;
+    if (this.#newest === null) this.#oldest = write;
+    else this.#newest.newer = write;
+    return (this.#newest = write);
   }
 
-  get isWaiting(): boolean {
-    return this.#blocked !== null;
-  }
-
-  add(key: Uint8Array, start = 0, length = key.length): this {
-    const id = xxHash32(key, start, length) | 0;
-    const earlier = this.#chains.get(id) ?? null;
-    if (earlier?.write === this) return this;
-    const link: Link = { id, write: this, sibling: this.#lastLink, earlier, later: null };
-    if (earlier !== null) earlier.later = link;
-    this.#chains.add(link);
-    this.#lastLink = link;
-    return this;
+  /** The next write of a key may take another connection than its pending writes. */
+  disturb(): void {
+    this.#disturbedSequence = this.#lastSequence;
   }
 
   /** Returns true if the write must not be sent on the channel yet. `call.resume` is then called when that may change. */
-  waitsBefore(channel: Channel, call: { resume(): void }): boolean {
-    for (let link = this.#lastLink; link !== null; link = link.sibling) {
-      if (link.earlier === null || link.earlier.write.#channel === channel) continue;
-      this.#blocked = { link, resume: () => call.resume() };
-      return true;
+  mustWait(write: OrderedWrite, route: Channels, channel: Channel, call: { resume(): void }): boolean {
+    if (write.sequence !== this.#lastTriedSequence + 1 || this.#lastChannels.get(route) !== channel) {
+      this.#lastChannels.set(route, channel);
+      this.disturb();
     }
-    return false;
+    this.#lastTriedSequence = Math.max(this.#lastTriedSequence, write.sequence);
+    if (write.older === null || this.#oldest!.sequence > this.#disturbedSequence) return false;
+    this.#completeChains();
+    // The predecessor of the last key tends to end last, so a large batch is seldom checked again.
+    const link = write.links!.findLast(({ earlier }) => earlier !== null && earlier.write.channel !== channel);
+    if (link === undefined) return false;
+    write.blocked = { link, resume: call.resume.bind(call) };
+    this.disturb();
+    return true;
   }
 
-  sent(channel: Channel): void {
-    this.#channel = channel;
-    for (let link = this.#lastLink; link !== null; link = link.sibling) OrderedWrite.#wake(link.later);
+  sent(write: OrderedWrite, channel: Channel): void {
+    write.channel = channel;
+    if (write.links !== null) for (const { later } of write.links) wake(later);
   }
 
-  /** The attempt is over, and another attempt may follow. */
-  returned(): void {
-    this.#channel = null;
+  /** The attempt has failed, and another attempt follows. */
+  returned(write: OrderedWrite): void {
+    write.channel = null;
+    this.disturb();
   }
 
   /** A second call does nothing. */
-  end(): void {
-    this.#blocked = null;
-    for (let link = this.#lastLink; link !== null; link = link.sibling) {
-      const { earlier, later } = link;
-      if (earlier !== null) earlier.later = later;
-      if (later !== null) later.earlier = earlier;
-      else if (earlier !== null) this.#chains.add(earlier);
-      else this.#chains.take(link.id);
-      OrderedWrite.#wake(later);
-    }
-    this.#lastLink = null;
+  end(write: OrderedWrite): void {
+    const { older, newer, links } = write;
+    if (write.keys === null) return;
+    if (older === null) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === null) this.#newest = older;
+    else newer.older = older;
+    // An ended write in V8's old generation would keep its values alive, which costs a batch a quarter more.
+    write.keys = write.older = write.newer = write.blocked = null;
+    if (links !== null) for (const link of links) this.#unlink(link);
   }
 
-  /** Each resumed write wakes the next write, so a direct call would overflow the stack in a long chain. */
-  static #wake(link: Link | null): void {
-    if (link === null || link.write.#blocked?.link !== link) return;
-    queueMicrotask(link.write.#blocked.resume);
-    link.write.#blocked = null;
+  /** The writes that are in no chain yet are the newest. */
+  #completeChains(): void {
+    let first: OrderedWrite | null = null;
+    for (let write = this.#newest; write?.links === null; write = write.older) first = write;
+    for (let write = first; write !== null; write = write.newer) {
+      write.links = [];
+      for (const key of write.keys!()) {
+        const hash = xxHash32(key, 0, key.length) | 0;
+        const earlier = this.#chains.get(hash) ?? null;
+        if (earlier?.write === write) continue;
+        const link: Link = { hash, write, earlier, later: null };
+        if (earlier !== null) earlier.later = link;
+        this.#chains.set(hash, link);
+        write.links.push(link);
+      }
+    }
   }
+
+  #unlink({ hash, earlier, later }: Link): void {
+    if (earlier !== null) earlier.later = later;
+    if (later !== null) later.earlier = earlier;
+    else if (earlier !== null) this.#chains.set(hash, earlier);
+    else this.#chains.delete(hash);
+    wake(later);
+  }
+}
+
+/** Each resumed write wakes the next write, so a direct call would overflow the stack in a long chain. */
+function wake(link: Link | null): void {
+  if (link === null || link.write.blocked?.link !== link) return;
+  queueMicrotask(link.write.blocked.resume);
+  link.write.blocked = null;
 }

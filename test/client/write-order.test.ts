@@ -66,3 +66,25 @@ test('a write that ends while it waits is not sent, and the next write still wai
   await scheduler.run(third);
   assert.equal(requests.length, 1);
 });
+
+test('a write waits for an earlier write at the former leader, although both leaders were in use before', async () => {
+  const cluster = new ScriptedCluster();
+  const { client, scheduler, requests } = cluster;
+  cluster.leaders = [2, 3];
+  await cluster.warmUp();
+  await scheduler.run(client.put('a', 0));
+  const former = cluster.lastNode;
+  // The client fetches the map with its first call after 2 seconds.
+  await scheduler.runFor(2100);
+  cluster.leaders = [3, 2];
+  cluster.holding.add(former);
+  client.put('a', 1).catch(() => undefined);
+  await scheduler.runFor(20);
+  const { id } = requests.splice(0).at(-1)!;
+  const later = client.put('a', 2);
+  await scheduler.runFor(20);
+  assert.equal(requests.length, 0);
+  cluster.send(former, { id, put: { revision: 1 } });
+  await scheduler.run(later);
+  assert.notEqual(cluster.lastNode, former);
+});

@@ -27,6 +27,7 @@ export class Leaders {
   readonly #options: PoolOptions;
   readonly #ports: ClientPorts;
   readonly #others: EndpointPool;
+  readonly #onNewRoutes: () => void;
   #nodes = new Map<string, ReplicaNode>();
   /** Null for a partition whose leader is unknown. */
   #partitions: readonly (ReplicaSet | null)[] = [];
@@ -36,10 +37,11 @@ export class Leaders {
   #isAsking = false;
   #isClosed = false;
 
-  constructor(options: PoolOptions, ports: ClientPorts, others: EndpointPool) {
+  constructor(options: PoolOptions, ports: ClientPorts, others: EndpointPool, onNewRoutes: () => void) {
     this.#options = options;
     this.#ports = ports;
     this.#others = others;
+    this.#onNewRoutes = onNewRoutes;
   }
 
   /** The route to the leader of the key's partition. All partitions of one leader share the same object. */
@@ -123,7 +125,7 @@ export class Leaders {
   }
 
   #take(map: MapAnswer, clusterId: string): void {
-    const before = this.#nodes;
+    const [before, formerPartitions] = [this.#nodes, this.#partitions];
     this.#nodes = new Map();
     const listed = (map.nodes ?? []).map(({ nodeId, host, port }) => {
       if (!nodeId || !host || !port) return null;
@@ -147,6 +149,8 @@ export class Leaders {
       const voters = [...new Set(votersOf(map, partition))].flatMap((voter) => listed[voter - 1] ?? []);
       return leader ? new ReplicaSet(leader, voters) : null;
     });
+    const isSame = this.#partitions.every((each, i) => each?.leader === formerPartitions[i]?.leader);
+    if (!isSame || this.#partitions.length !== formerPartitions.length) this.#onNewRoutes();
   }
 
   #newRoute(node: NodeName): NodeRoute {

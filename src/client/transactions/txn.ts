@@ -55,7 +55,7 @@ export function sendTxn(
   const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
   const route = calls.routeTo(firstKeyOf(txn));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
-    order: isOfLock ? undefined : orderOf(calls, operations, route),
+    place: isOfLock ? undefined : placeOf(calls, operations, route),
     isRead: operations.every(({ get }) => get),
     ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
     versionsOf: (answer) => {
@@ -79,11 +79,17 @@ export function sendTxn(
 }
 
 /** The keys of other leaders do not count, or transactions that share a hot key would run one at a time. */
-function orderOf(calls: Calls, operations: readonly OperationFields[], route: Channels): OrderedWrite {
-  const order = calls.newOrder();
-  for (const key of operations.flatMap((operation) => operation.delete?.key ?? storedKeyOf(operation)))
-    if (operations.length === 1 || calls.routeTo(key) === route) order.add(key);
-  return order;
+function placeOf(calls: Calls, operations: readonly OperationFields[], route: Channels): OrderedWrite {
+  const own = operations.filter((operation) => {
+    const key = writtenKeyOf(operation);
+    return key !== undefined && (operations.length === 1 || calls.routeTo(key) === route);
+  });
+  return calls.order.begin(() => own.map((operation) => writtenKeyOf(operation)!));
+}
+
+function writtenKeyOf(operation: OperationFields): Uint8Array | undefined {
+  const { put, delete: deletion, patch, increment, expiringIncrement } = operation;
+  return (put ?? deletion ?? patch ?? increment ?? expiringIncrement)?.key ?? undefined;
 }
 
 /** `ownsBytes`: as in `batchFields`, for the operations of `success`. */
@@ -165,8 +171,8 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
   return batchFields(operation, where, ownsBytes);
 }
 
-function storedKeyOf({ put, patch, increment, expiringIncrement }: OperationFields): Uint8Array | [] {
-  return (put ?? patch ?? increment ?? expiringIncrement)?.key ?? [];
+function storedKeyOf(operation: OperationFields): Uint8Array | [] {
+  return operation.delete ? [] : (writtenKeyOf(operation) ?? []);
 }
 
 /** The key whose leader takes the transaction. */
