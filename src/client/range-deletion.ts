@@ -213,5 +213,6 @@ function rangeOf({ prefix, startKey, endKey }: DeleteRangeOptions): KeyRange {
   }
   const given = Object.entries({ prefix, startKey, endKey }).filter(([, value]) => value !== undefined);
   const names = given.map(([name]) => name).join(' and ') || 'none of them';
-  throw new TypeError(`options: expected prefix ('' for all keys), or startKey and endKey; found ${names}`);
+  const remedy = names === 'startKey' ? '. To delete all later text keys, pass endKey: Uint8Array.of(0xff)' : '';
+  throw new TypeError(`options: expected prefix ('' for all keys), or startKey and endKey; found ${names}${remedy}`);
 }

@@ -64,6 +64,13 @@ test('every call refuses an end key that is empty, or below the start key', asyn
   }
 });
 
+test('deleteRange without an end key names an end key above every text key', async (t) => {
+  const client = await start(t);
+  await client.batch(['a', 'b', '\u{10ffff}'].map((put) => ({ put, value: 1 })));
+  await assert.rejects(client.deleteRange({ startKey: 'b' }), /pass endKey: Uint8Array\.of\(0xff\)/);
+  assert.equal((await client.deleteRange({ startKey: 'b', endKey: Uint8Array.of(0xff) })).deleted, 2);
+});
+
 test('a range that is merely empty is no mistake', async (t) => {
   const client = await start(t);
   assert.equal((await client.count({ startKey: 'a', endKey: 'a' })).count, 0);
