@@ -11,6 +11,8 @@ const TOKEN = /\\(?:[pP][A-Z]|x\{|0\d|[^])|\[\^?((?:\\[^]|\[:\^?[a-z]+:\]|[^\]\\
 const TOKEN_IN_CLASS = /\\(?:[pP][A-Z]|x\{|0\d|[^])|\[:\^?[a-z]+:\]/g;
 /** Within a class these escapes mean nothing in other dialects either, so they are the letters. */
 const ONLY_OUTSIDE_CLASS = /^\\[ACGKNRXZgz]$/;
+/** A literal such as /^a/i, whose slash is outside an anchor and so matches nowhere. /api/v1/ may be a path. */
+const ANCHORED_LITERAL = /^\/(?:\^.*|.*[^\\]\$)\/[a-z]*$/;
 
 const REMEDIES: readonly (readonly [syntax: RegExp, remedy: string])[] = [
   [/^\\A$/, 'Write ^'],
@@ -31,6 +33,9 @@ const DATA = new Set(['const', 'enum', 'default', 'examples', 'example']);
 export function foreignSyntaxOf(source: string): string | null {
   const problem = (syntax: string, remedy: string): string =>
     `pattern ${shortened(source)}: ${syntax} has no special meaning, because patterns have the syntax of JavaScript. ${remedy}`;
+  if (ANCHORED_LITERAL.test(source)) {
+    return problem('/', 'Omit the slashes and the flags. In a filter, a leading (?i) ignores case');
+  }
   let hasEmptyClass = false;
   for (const [token, content] of source.matchAll(TOKEN)) {
     // Other dialects read []a] and [^]a] as classes with a bracket.

@@ -8,7 +8,7 @@ const pathIn = (schema: object): string | undefined => foreignSyntaxOfSchema(JSO
 
 test('syntax that JavaScript would read as plain characters is refused, unless the filter is stored', () => {
   const patterns = String.raw`\Qv2.0\E \Av2 v2\z v2\Z (?i)\Av2 \pL+ [\PN] \x{41} \012 \a \e \h \R \U0001F600
-    [[:alpha:]] [^a[:^digit:]] \[[^]]*\] []a] \\\A`;
+    [[:alpha:]] [^a[:^digit:]] \[[^]]*\] []a] \\\A /^open/i /\.png$/ /^a|b$/`;
   for (const pattern of patterns.split(/\s+/)) {
     const refusal = { code: 'invalid_query', message: /^\/filter\/tag\/\$not\/\$regex: .*syntax of JavaScript\. \w/ };
     assert.throws(() => parseFilterText(filterOf(pattern)), refusal, pattern);
@@ -19,7 +19,7 @@ test('syntax that JavaScript would read as plain characters is refused, unless t
 
 test('needless escapes and look-alikes are accepted', () => {
   const patterns = String.raw`^\_\-\:\@\/\#\é$ C:\\Apps\\zip [a-z\A-\Z] \p{L}\P{Lu}\p{Greek} \x41\u0041\u{41}\0\cA
-    [^]* [] [[] [:a:] [[:] [\[:a:\]] a] \[a] \d\D\w\W\s\S\b\B\t\n\v\f\r`;
+    [^]* [] [[] [:a:] [[:] [\[:a:\]] a] \[a] \d\D\w\W\s\S\b\B\t\n\v\f\r /api/v1/ /img/i ^/a/$ /a/$ /\$/ /[$/] /[^/]+/a`;
   for (const pattern of patterns.split(/\s+/)) {
     parseFilterText(filterOf(pattern));
     assert.equal(pathIn({ pattern }), undefined, pattern);
