@@ -35,7 +35,11 @@ test('the audit log has every request without its secrets, and goes on in a new 
   afterwards(t, () => server.stop('SIGKILL'));
   const token = await makeAdministrator(dataDir, server.managementPort);
   const put = async (key: string): Promise<void> => {
-    const answer = await fetch(`${server.url}/api/v1/kv/${key}`, { method: 'PUT', body: '{"value":"hidden value"}' });
+    const answer = await fetch(`${server.url}/api/v1/kv/${key}`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: '{"value":"hidden value"}',
+    });
     assert.equal(answer.status, 200);
   };
   await put('first');

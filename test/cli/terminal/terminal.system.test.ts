@@ -24,7 +24,7 @@ test('npm start on a terminal: "ready" with a command that works; one Ctrl-C is 
   assert.match(await page.text(), /<html/);
   const [, url, body] = /Try, in another terminal:\n {2}curl -X PUT (http:\S+) -d '(.*)'\n/.exec(output()) ?? [];
   assert.ok(url !== undefined && body !== undefined, output());
-  const answer = await fetch(url, { method: 'PUT', body });
+  const answer = await fetch(url, { method: 'PUT', headers: { 'content-type': 'application/json' }, body });
   assert.equal(answer.status, 200, await answer.text());
   // npm gets SIGINT from the terminal too, and forwards it.
   child.stdin!.write(CTRL_C);

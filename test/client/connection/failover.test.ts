@@ -16,7 +16,10 @@ import { NodeNetwork } from '../../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { ManualClock, startServer } from '../../server/api/binary/harness.js';
 
-const HELLO = encodeResponseFrame({ id: 1, hello: { magic: 0x4e52_4943, versionMajor: 1, nodeId: 'silent' } });
+const HELLO = encodeResponseFrame({
+  id: 1,
+  hello: { magic: 0x4e52_4943, versionMajor: 1, nodeId: 'silent', clusterId: 'memory-cluster' },
+});
 
 function clientOf(t: TestContext, ports: readonly number[], options: Partial<ClientOptions> = {}): CairnClient {
   const client = new CairnClient({ endpoints: ports.map((port) => `127.0.0.1:${port}`), backoffMs: 1, ...options });

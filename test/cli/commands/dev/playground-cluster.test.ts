@@ -10,7 +10,9 @@ import { runCli } from '../../run-cli.js';
 
 async function put({ http }: PlaygroundNode, key: string): Promise<number> {
   const body = '{"value":1}';
-  return (await fetch(`${http}/api/v1/kv/${key}`, { method: 'PUT', body })).status;
+  return (
+    await fetch(`${http}/api/v1/kv/${key}`, { method: 'PUT', headers: { 'content-type': 'application/json' }, body })
+  ).status;
 }
 
 /** What one node's management port tells about all of them. */

@@ -28,7 +28,9 @@ function directory(t: TestContext): string {
 
 async function put({ http }: PlaygroundNode, key: string): Promise<number> {
   const body = '{"value":1}';
-  return (await fetch(`${http}/api/v1/kv/${key}`, { method: 'PUT', body })).status;
+  return (
+    await fetch(`${http}/api/v1/kv/${key}`, { method: 'PUT', headers: { 'content-type': 'application/json' }, body })
+  ).status;
 }
 
 test('the commands to try are those that the user has: npx cairn where it was started by npx', () => {

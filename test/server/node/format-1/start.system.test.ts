@@ -29,7 +29,10 @@ test('a directory of format 1 serves the network with its old flags, and warns a
     const node = await startInProcess(dataDir, ['--host', '0.0.0.0'], logger);
     try {
       const url = `http://127.0.0.1:${node.httpPort}/api/v1/kv/a`;
-      const response = await fetch(url, start === 0 ? { method: 'PUT', body: '{"value":1}' } : {});
+      const response = await fetch(
+        url,
+        start === 0 ? { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '{"value":1}' } : {},
+      );
       assert.equal(response.status, 200, await response.text());
     } finally {
       await node.stop();

@@ -11,6 +11,10 @@ test('rule lost-files-stop-writes: a node creates its empty folder of tables aga
   afterwards(t, () => server.stop('SIGKILL'));
   rmdirSync(join(directory, 'tables'));
   await until('the folder is back', () => existsSync(join(directory, 'tables')));
-  const response = await fetch(`${server.url}/api/v1/kv/a`, { method: 'PUT', body: '{"value":1}' });
+  const response = await fetch(`${server.url}/api/v1/kv/a`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: '{"value":1}',
+  });
   assert.equal(response.status, 200);
 });
