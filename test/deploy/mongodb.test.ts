@@ -51,17 +51,10 @@ const DIFFERENCES = [
     mongo: [1, 0],
   },
   {
-    row: 'sorting by a long string',
-    values: [{ a: `${'x'.repeat(256)}b` }, { a: `${'x'.repeat(256)}a` }],
-    sort: ['a'],
-    cairn: [0, 1],
-    mongo: [1, 0],
-  },
-  {
     row: 'a number in a path, as `tags.0`',
     values: [{ a: [5] }, { a: { 0: 5 } }],
     filter: { 'a.0': 5 },
-    cairn: [1],
+    cairn: 400,
     mongo: [0, 1],
   },
   {

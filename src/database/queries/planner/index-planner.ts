@@ -70,13 +70,14 @@ export class IndexPlanner implements Planner {
     const hasAll = planning.groups.length === planning.partitions.length;
     const choice = await this.#chooseOrRefuse(hasAll ? planning : { ...planning, unreadable: new Set(building) });
     const suggestedIndex = await this.suggest(planning);
+    const warnings = await irregularWarnings(this.#fittingPaths(planning, choice), this.#sampleOf(planning));
     return {
-      warnings: await irregularWarnings(this.#fittingPaths(planning, choice), this.#sampleOf(planning)),
       plan: this.#planToRead(choice, planning),
       rejected: Array.from(choice.rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
         a.index < b.index ? -1 : 1,
       ),
       ...(suggestedIndex !== null && { suggestedIndex }),
+      ...(warnings.length > 0 && { warnings }),
     };
   }
 
