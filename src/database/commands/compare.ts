@@ -1,10 +1,12 @@
 import { compareBytes } from '../../base/bytes.js';
+import { invalidRequest } from '../../base/errors.js';
 import { compareNumbers } from '../../encoding/json/decimal.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
+import { zonedTimeOf } from '../../encoding/json/filter/time-offset.js';
 import { findValue } from '../../encoding/json/find.js';
 import { JsonText } from '../../encoding/json/json-text.js';
-import { parsePointer } from '../../encoding/json/pointer.js';
+import { parsePointer, shortened } from '../../encoding/json/pointer.js';
 import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
 import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
 import { copyValue, type FoundContent } from './content.js';
@@ -34,7 +36,7 @@ const KEY_COMPARE: OperationSpec<KeyCompare, CompareFields> = {
   },
 };
 
-/** Whether a comparison holds for what was found under its key; null for an absent key. */
+/** Whether a comparison holds for what was found under its key; null for an absent key. Throws `invalid_request`. */
 export function holds(compare: KeyCompare, found: FoundContent | null): boolean {
   switch (compare.target) {
     case 'exists':
@@ -57,7 +59,22 @@ function valueHolds(found: TextValue, operator: CompareOperator, wanted: TextVal
   const [a, i, b, j] = [found.text, found.value, wanted.text, wanted.value];
   if (a.isNumber(i) && b.isNumber(j)) return isOrdered(compareNumbers(a.source(i), b.source(j)), operator);
   if (!a.isString(i) || !b.isString(j)) return false;
-  return isOrdered(compareBytes(Buffer.from(a.string(i)), Buffer.from(b.string(j))), operator);
+  return stringHolds(a.string(i), operator, b.string(j));
+}
+
+/**
+ * Two times with different offsets are refused only if their text gives the wrong answer. A program that writes local
+ * times would otherwise fail for good when daylight saving time begins.
+ */
+function stringHolds(found: string, operator: CompareOperator, wanted: string): boolean {
+  const answer = isOrdered(compareBytes(Buffer.from(found), Buffer.from(wanted)), operator);
+  const [stored, given] = [zonedTimeOf(found), zonedTimeOf(wanted)];
+  if (stored === null || given === null || (given.offset !== null && given.offset === stored.offset)) return answer;
+  if (answer === isOrdered(Date.parse(stored.utc) - Date.parse(given.utc), operator)) return answer;
+  throw invalidRequest(
+    `the time ${JSON.stringify(shortened(wanted))} and the stored time would be in the wrong order, because strings ` +
+      `are compared as text. Store and compare times in ISO 8601 and UTC, such as ${JSON.stringify(shortened(given.utc))}`,
+  );
 }
 
 /** `difference` is negative, 0 or positive, like the result of a comparator. */

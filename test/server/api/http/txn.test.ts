@@ -290,3 +290,31 @@ test('a transaction may look at 16 MiB of values; revisions, deletes and puts do
   const compare = [...twenty({ key: 'a', revision }), ...twenty({ key: 'a', exists: true })];
   assert.equal((await txn(fixture, { compare, success: free })).succeeded, true);
 });
+
+test('a comparison of two times is refused if their offsets would give the wrong answer', async (t) => {
+  const fixture = await startFixture(t);
+  const cases: [stored: string, given: string, isEarlier: boolean | RegExp][] = [
+    ['2027-01-01T05:00:00.000Z', '2027-01-01T09:00:00+09:00', /"2027-01-01T00:00:00.000Z"/],
+    ['2027-01-01T09:00:00+09:00', '2027-01-01T05:00:00.000Z', /Store and compare times in ISO 8601 and UTC/],
+    ['2027-01-01T05:00:00.000Z', 'Fri, 01 Jan 2021 00:00:00 GMT', /"2021-01-01T00:00:00.000Z"/],
+    ['2027-01-01T05:00:00.000001+00:00', '2027-01-01T05:00:00.000002+00:00', true],
+    ['2027-01-01T10:00:00+09:00', '2027-01-01T09:00:00+09:00', false],
+    ['2027-03-27T12:00:00+01:00', '2027-03-28T12:00:00+02:00', true],
+    ['', '2027-01-01T09:00:00+09:00', true],
+  ];
+  const puts = ['a', 'b', 'c', 'd', 'e', 'f'].map((key) => ({ op: 'put', key, value: 1 }));
+  for (const [stored, value, isEarlier] of cases) {
+    // These transactions only read, write to one partition, and write to several.
+    for (const success of [[], [{ op: 'put', key: '{a}:other', value: 1 }], puts]) {
+      await fixture.put('a', { t: stored });
+      const body = { compare: [{ key: 'a', target: 'path', path: '/t', op: '<', value }], success };
+      if (typeof isEarlier === 'boolean') {
+        assert.equal((await txn(fixture, body)).succeeded, isEarlier, stored);
+        continue;
+      }
+      const { status, detail } = await problemOf(await send(fixture, body));
+      assert.equal(status, 400);
+      assert.match(String(detail), isEarlier);
+    }
+  }
+});
