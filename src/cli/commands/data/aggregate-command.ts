@@ -5,7 +5,6 @@ import { MAX_LIMIT } from '../../../encoding/json/query/request.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { positiveNumber, wholeNumber } from '../../input/numbers.js';
-import { refuseOddPaths } from '../../input/path-warnings.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { table, textOf, write, type Terminal } from '../../terminal/output.js';
 import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
@@ -97,10 +96,6 @@ function quantileOf(text: string): Compute {
 function run(terminal: Terminal, prefix: string, compute: Record<string, Compute>, options: Options): Promise<void> {
   const { groupBy = [], sort, limit, output } = options;
   const groupPaths = groupBy.map((each) => (typeof each === 'string' ? each : each.path));
-  const figurePaths = Object.values(compute).flatMap((figure) =>
-    Object.values(figure).filter((each) => typeof each === 'string'),
-  );
-  refuseOddPaths([...groupPaths, ...figurePaths]);
   return withSelection(terminal, prefix, options.filter, options, async (client, selection) => {
     const request = { ...selection, groupBy, compute, ...(sort && { sort }), ...(limit && { limit }) };
     if (options.explain === true) return printExplanation(terminal, output, await client.explain(request));

@@ -1,8 +1,8 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { rawQueryPage } from '../../../client/bulk.js';
+import { JSON_INSTEAD_OF_PATH } from '../../../encoding/json/query/path-habits.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { wholeNumber } from '../../input/numbers.js';
-import { JSON_INSTEAD_OF_PATH, refuseOddPaths } from '../../input/path-warnings.js';
 import { repeated } from '../../input/repeated-flags.js';
 import type { Terminal } from '../../terminal/output.js';
 import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
@@ -65,7 +65,6 @@ function addFields(list: string, before: readonly string[] = []): string[] {
 
 function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {
   const { sort, limit, after, fields, keysOnly = false, output } = options;
-  refuseOddPaths(sort ?? []);
   return withSelection(terminal, prefix, filter, options, async (client, selection) => {
     const request = {
       ...selection,

@@ -7,6 +7,7 @@ import type { Path } from '../filter/path.js';
 import { shortened } from '../pointer.js';
 import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
 import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
+import { pathHabitOf } from './path-habits.js';
 import { readRequest, type Member, type RequestObject } from './request-object.js';
 import {
   DEFAULT_LIMIT,
@@ -119,11 +120,18 @@ function parseSort(member: Member): SortPath[] {
   for (const element of member.list(MAX_SORT_PATHS, 'paths such as ["status", "-createdAt"]')) {
     const text = element.string('a path such as "status", or "-createdAt" for descending');
     const isDescending = text.startsWith('-');
-    const path = element.path(isDescending ? text.slice(1) : text);
+    const path = singlePath(element, isDescending ? text.slice(1) : text);
     if (sort.some((earlier) => earlier.path.canonical === path.canonical)) throw element.wrong('each path once');
     sort.push({ path, isDescending, isExact: true });
   }
   return sort;
+}
+
+function singlePath(member: Member, text?: string): Path {
+  const path = member.path(text);
+  const habit = pathHabitOf(path.text);
+  if (habit !== null) throw member.refusal(habit);
+  return path;
 }
 
 /** Translates MongoDB's `{"a":1,"b":-1}`. */
@@ -185,11 +193,11 @@ function parseGroupColumn(element: Member, { groupBy, compute }: AggregateReques
 
 function parseGroupBy(member: Member): GroupBy[] {
   return member.list(MAX_GROUP_PATHS, 'paths such as ["status", {"path":"createdAt","chars":7}]').map((element) => {
-    if (!element.isObject) return { path: element.path(), chars: null, step: null };
+    if (!element.isObject) return { path: singlePath(element), chars: null, step: null };
     const members = element.object(['path', 'chars', 'step']);
     const step = members.get('step');
     return {
-      path: members.required('path', 'Write {"path":"total","step":10}').path(),
+      path: singlePath(members.required('path', 'Write {"path":"total","step":10}')),
       chars: members.get('chars')?.wholeNumber(1, Number.MAX_SAFE_INTEGER, 'a whole number from 1') ?? null,
       step: step === undefined ? null : parseStep(step),
     };
@@ -222,7 +230,7 @@ function parseResult(name: string, member: Member): Compute {
   if (op === '$sum' && operand.text.isNumber(operand.value)) {
     throw operand.wrong('a path', 'Each group always has a "count"');
   }
-  const path = operand.path();
+  const path = singlePath(operand);
   if (op === '$quantile') return { name, path, op, q: parseQ(members.required('q', 'Add "q":0.5 for the median')) };
   const q = members.get('q');
   if (q !== undefined) throw q.refusal(`"q" applies only to $quantile, not to ${op}`);
