@@ -71,6 +71,7 @@ export function givenBytes(value: unknown, where: string): Uint8Array {
 }
 
 const OPEN_BRACKET = 0x5b;
+const OPEN_BRACE = 0x7b;
 
 type PatchFields = NonNullable<RequestFields['patch']>;
 
@@ -80,10 +81,13 @@ export function patchFields(
   ttlSeconds: number | undefined,
   where: string,
 ): Pick<PatchFields, 'patch' | 'format' | 'ttlSeconds'> {
-  if (typeof patch !== 'object' || patch === null) {
-    throw new TypeError(`${where}: expected an object or an array of operations, found ${found(patch)}`);
+  const bytes = binaryOf(patch);
+  const text = bytes ?? (typeof patch === 'object' ? jsonBytes(patch, where) : NO_BYTES);
+  // The JSON of an object such as a Date or a URL is a string, which would replace the whole value.
+  if (text !== bytes && text[0] !== OPEN_BRACE && text[0] !== OPEN_BRACKET) {
+    const expected = 'an object with the members to change, or an array of operations';
+    throw new TypeError(`${where}: expected ${expected}, found ${found(patch)}; to replace the value, use put`);
   }
-  const text = binaryOf(patch) ?? jsonBytes(patch, where);
   const isArray = text.find((byte) => byte > 0x20) === OPEN_BRACKET;
   const format = isArray ? wire.PatchFormat.JSON : wire.PatchFormat.MERGE;
   return { patch: text, format, ...(ttlSeconds === undefined ? {} : { ttlSeconds }) };

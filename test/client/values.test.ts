@@ -112,3 +112,15 @@ test('bytes are stored as bytes, also in a batch', async (t) => {
     assert.ok((await client.get('a'))?.value instanceof Uint8Array);
   }
 });
+
+test('a patch whose JSON would replace the whole value is a TypeError', async (t) => {
+  const client = await clientOf(t);
+  await client.put('a', { n: 1 });
+  const refusal = { name: 'TypeError', message: /to replace the value, use put/ };
+  for (const changes of [new Date(), new URL('http://localhost/'), { toJSON: () => null }]) {
+    await assert.rejects(client.patch('a', changes), refusal);
+    await assert.rejects(client.txn({ success: [{ patch: 'a', changes }] }), refusal);
+  }
+  await client.patch('a', { toJSON: () => ({ at: new Date(0) }) });
+  assert.deepEqual((await client.get('a'))?.value, { n: 1, at: '1970-01-01T00:00:00.000Z' });
+});

@@ -56,7 +56,8 @@ function findOperator(text: JsonText, value: number): UpdateSyntax | null {
   if (!text.isObject(value)) return null;
   for (let name = value + 1; name < text.next(value); name = text.next(name + 1)) {
     const mayBeOperator = text.bytes[text.start(name) + 1] === DOLLAR || text.hasEscapes(name);
-    const isOperator = mayBeOperator && UPDATE_OPERATOR.test(text.string(name));
+    // A null removes a stored member of that name.
+    const isOperator = mayBeOperator && !text.isNull(name + 1) && UPDATE_OPERATOR.test(text.string(name));
     const mistake = isOperator ? { ...OPERATOR, where: '' } : findOperator(text, name + 1);
     if (mistake !== null) return { ...mistake, where: pointerTo([text.string(name)]) + mistake.where };
   }

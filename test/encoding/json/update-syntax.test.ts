@@ -22,6 +22,10 @@ test('an update operator is refused at any depth, despite escapes, and in a larg
   }
 });
 
+test('null removes a stored member that has the name of an operator', () => {
+  assert.equal(patched('{"$set":null,"n":{"$inc":null}}', '{"a":1,"$set":{"a":2},"n":{"$inc":1}}'), '{"a":1,"n":{}}');
+});
+
 test('a list of operations is refused', () => {
   for (const patch of ['[{"op":"remove","path":"/a"}]', '[]', '[{"$set":{"a":1}}]']) {
     assert.throws(() => patched(patch), { code: 'invalid_request', message: /application\/json-patch\+json/ });
