@@ -42,8 +42,10 @@ import type { Operation } from './operation.js';
 const FIRST_OF_BYTE_ORDER_MARK = 0xef;
 /** A look at the first member costs the same for a value of any size. */
 const HEAD_BYTES = 64;
-/** The first group is a byte order mark in Latin-1. */
-const ENVELOPE_START = /^(\xef\xbb\xbf)?\s*\{\s*"(?:value|ttl)"\s*:/;
+/** The groups are a byte order mark in Latin-1, and the first name. */
+const ENVELOPE_START = /^(\xef\xbb\xbf)?\s*\{\s*"(\w+)"\s*:/;
+/** "value", "ttl", and what people write instead of "ttl". Keyv's own data has "value" and "expires". */
+const ENVELOPE_NAME = /^(?:value|(?:ttl|TTL|expir(?!e[sd]$))\w*|ex|EX|maxAge|max_age|timeToLive|time_to_live)$/;
 const BYTES_TYPE = 'application/octet-stream';
 
 /** What a body may have beyond its value: names, braces, the ttl and white space. */
@@ -125,7 +127,7 @@ function putRaw(exchange: Exchange, key: Key, raw: Omit<Put, 'kind' | 'key'>): v
     throw new CairnError(
       'unsupported_media_type',
       `the body is {"value": ...}, but the Content-Type ${raw.contentType} would store all of it as raw bytes; ` +
-        `send application/json to store its "value". To store these bytes, send ${BYTES_TYPE}, or use the cairn command`,
+        `send application/json to store its "value", with a "ttl" if it should expire. To store these bytes, send ${BYTES_TYPE}, or use the cairn command`,
     );
   }
   write(exchange, key, raw);
@@ -230,11 +232,12 @@ function mayBeginObject(body: Uint8Array): boolean {
 function isEnvelope(body: Uint8Array): boolean {
   const head = Buffer.from(body.buffer, body.byteOffset, Math.min(body.length, HEAD_BYTES)).toString('latin1');
   const start = ENVELOPE_START.exec(head);
-  if (start === null) return false;
+  if (start === null || !ENVELOPE_NAME.test(start[2]!)) return false;
   const json = body.subarray(start[1]?.length ?? 0);
   if (jsonProblem(json, 0, json.length) !== null) return false;
   const text = new JsonText(json, 1);
   const names = text.children(0);
-  const isValue = (name: number): boolean => text.isAscii(name, 'value');
-  return names.some(isValue) && names.every((name) => isValue(name) || text.isAscii(name, 'ttl'));
+  return (
+    names.some((name) => text.isAscii(name, 'value')) && names.every((name) => ENVELOPE_NAME.test(text.string(name)))
+  );
 }

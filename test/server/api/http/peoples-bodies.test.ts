@@ -50,7 +50,12 @@ test('the body of a JSON PUT is refused with a type that would store it as bytes
   const put = (body: string, type: string): Promise<Response> =>
     api.fetch(KEY, { method: 'PUT', headers: { 'Content-Type': type }, body });
   for (const type of ['text/plain;charset=UTF-8', 'Text/JSON', 'application/merge-patch+json']) {
-    for (const body of ['{"value":1}', '\ufeff\n{ "ttl" : 2, "value": {"a":1}}']) {
+    for (const body of [
+      '{"value":1}',
+      '\ufeff\n{ "ttl" : 2, "value": {"a":1}}',
+      '{"value":1,"ttlSeconds":60}',
+      '{"expires_in":60,"value":1}',
+    ]) {
       const { status, detail } = await problemOf(await put(body, type));
       assert.equal(status, 415);
       assert.match(String(detail), /send application\/json .* application\/octet-stream/);
@@ -60,6 +65,8 @@ test('the body of a JSON PUT is refused with a type that would store it as bytes
   const others = ['', 'value', '{"ttl":1}', '{"value":1,"unit":"kg"}', '{"value":1}\n{"value":2}', '{"value": {{x}}}'];
   for (const [body, type] of [
     ...others.map((body) => [body, 'text/plain']),
+    ['{"value":1,"expires":null}', 'text/plain'],
+    ['{"value":1,"expiry":"12/29","holder":"Ann"}', 'text/plain'],
     ['{"value":1}', 'application/octet-stream'],
   ]) {
     await put(body!, type!);
@@ -114,4 +121,14 @@ test('a batch with a ttl beside its keys says that no key expires', async (t) =>
 test('the 404 of /health names the health checks', async (t) => {
   const api = await startFixture(t);
   assert.match(await (await api.fetch('/health')).text(), /\/readyz .* management port/);
+});
+
+test('a raw PUT with ?ttl= is told a remedy that works for raw bytes', async (t) => {
+  const api = await startFixture(t);
+  const put = { method: 'PUT', headers: { 'Content-Type': 'text/csv' }, body: 'a,b' };
+  const { detail } = await problemOf(await api.fetch(`${KEY}?ttl=60`, put));
+  const [, query, body, type] = /send PATCH \S+(\?\S+) with the body (\S+) as (\S+)/.exec(String(detail))!;
+  await api.fetch(KEY, put);
+  await api.fetch(KEY + query!, { method: 'PATCH', headers: { 'Content-Type': type! }, body: body! });
+  assert.ok((await api.fetch(KEY)).headers.has('x-cairn-expires-at'));
 });
