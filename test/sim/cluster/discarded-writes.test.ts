@@ -7,6 +7,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { Answer, BatchOperation, Command, Outcome, Sender } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import type { Service } from '../../../src/database/service/service.js';
+import type { Work } from '../../../src/database/writes/step.js';
 import { NO_MEMBER } from '../../../src/replication/raft/entry.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
 
@@ -188,6 +189,27 @@ test('writes that wait for a leader keep their order, also among the writes that
     revisions.flatMap((revision, i) => (revision > (revisions[i - 1] ?? 0) ? [] : [i])),
     [],
   );
+});
+
+test('a write for which its leader is not ready holds no other write back', async (t) => {
+  const world = await World.start();
+  t.after(() => world.cluster.stopAll());
+  const { writer } = world.leader.running!.node;
+  const notReady = new CairnError('not_ready', 'the table is damaged');
+  const isDamaged = (work: Work) => work.kind === 'put' && Buffer.from(work.key.bytes).toString() === 'damaged';
+  const [writeLater, writeNow] = [writer.write.bind(writer), writer.writeNow.bind(writer)];
+  writer.write = (partition, work, done) => (isDamaged(work) ? notReady : writeLater(partition, work, done));
+  writer.writeNow = (partition, work, ...rest) => (isDamaged(work) ? notReady : writeNow(partition, work, ...rest));
+  const services = [world.service, serviceOf(world.others[0]!)];
+  const stuck = services.map((service) => write(service, putOf(1, 'damaged', '1')));
+  const beganMs = world.scheduler.nowMs;
+  for (let i = 0; i < 10; i++) {
+    for (const service of services)
+      assert.equal(codesOf(await world.run(write(service, putOf(1, 'other', '1')))), 'ok');
+  }
+  assert.ok(world.scheduler.nowMs - beganMs < 500, `${world.scheduler.nowMs - beganMs} ms`);
+  writer.write = writeLater;
+  assert.deepEqual((await world.run(Promise.all(stuck))).map(codesOf), ['ok', 'ok']);
 });
 
 test('a discarded write keeps the deadline of its first attempt', async (t) => {

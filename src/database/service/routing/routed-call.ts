@@ -30,6 +30,8 @@ export abstract class RoutedCall {
   sequence = 0;
   /** This is set while an attempt of a write is under way. */
   endAttempt: EndAttempt | null = null;
+  /** The write is retried by itself, so that it holds no other write back. */
+  isSetAside = false;
   attempts = 0;
   /** Why the last attempt failed. */
   lastError: CairnError | null = null;
@@ -77,6 +79,10 @@ export abstract class RoutedCall {
   /** Null unless the call is a linearizable get of the latest version. */
   asRemoteGet(_unconfirmed: () => void): RemoteGet | null {
     return null;
+  }
+
+  get waitsInLane(): boolean {
+    return !this.isRead && !this.isSetAside;
   }
 
   /** Whether anybody still waits for the answer. */

@@ -125,7 +125,7 @@ export class Router {
   }
 
   #sendWrite(call: RoutedCall, nodeId: string): void {
-    call.endAttempt = this.lanes[call.partition]!.begin(nodeId);
+    if (!call.isSetAside) call.endAttempt = this.lanes[call.partition]!.begin(nodeId);
     if (nodeId === this.#nodeId) this.#runLocal(call);
     else this.#forward(nodeId, call);
   }
@@ -266,7 +266,9 @@ export class Router {
     call.timer?.cancel();
     call.timer = null;
     if (call.isEnded) return;
-    call.endAttempt?.(true);
+    // A leader that stays not ready for one write may accept others, for example if one of its tables is damaged.
+    call.isSetAside = error.code === 'not_ready' && call.lastError?.code === 'not_ready';
+    call.endAttempt?.(!call.isSetAside);
     call.endAttempt = null;
     this.stats.retries++;
     call.lastError = error;
@@ -298,7 +300,7 @@ export class Router {
 
   #wait(call: RoutedCall): void {
     if (this.#clock.monotonicMs() >= call.deadlineMs) return call.fail(this.#noLeaderError(call));
-    if (!call.isRead) {
+    if (call.waitsInLane) {
       call.sequence ||= this.nextSequence();
       this.lanes[call.partition]!.add(call);
     }
@@ -314,13 +316,17 @@ export class Router {
   #endPause(call: RoutedCall): void {
     const error = this.#errorAfterWait(call);
     if (error !== null) {
-      if (!call.isRead) this.lanes[call.partition]!.remove(call);
+      if (call.waitsInLane) this.lanes[call.partition]!.remove(call);
       call.fail(error);
     } else if (call.isRead) this.#attemptRead(call, this.#map.leaderOf(call.partition));
-    else {
+    else if (call.waitsInLane) {
       // The write stays in its lane until the writes before it have left.
       this.#pause(call);
       this.#sendWaitingWrites(call.partition);
+    } else {
+      const nodeId = this.#targetOf(call);
+      if (nodeId === null) this.#pause(call);
+      else this.#sendWrite(call, nodeId);
     }
   }
 
