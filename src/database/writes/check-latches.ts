@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { Clock } from '../../ports/clock.js';
-import type { QueuePool } from '../../ports/queue-pool.js';
+import type { QueueQuota } from '../../ports/queue-pool.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
@@ -19,9 +19,9 @@ export class CheckLatches {
   readonly #maxWaitMs: number;
 
   /** `maxWaitMs` is how long a client's write may wait. */
-  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number, queuePool: QueuePool) {
+  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number, quota: QueueQuota) {
     this.#maxWaitMs = maxWaitMs;
-    this.#latches = new TimedLatches('writes that wait for schema checks of their keys', clock, queuePool, tooLate);
+    this.#latches = new TimedLatches(clock, quota, tooLate);
   }
 
   /** Whether the work names a latched key. Allocates nothing while no value is being checked. */

@@ -5,7 +5,7 @@
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Clock } from '../../ports/clock.js';
-import type { QueuePool } from '../../ports/queue-pool.js';
+import type { QueueQuota } from '../../ports/queue-pool.js';
 import { keyName } from '../commands/key.js';
 import { writtenKeysOf } from '../commands/txn.js';
 import { workSpecOf, type Work } from './step.js';
@@ -16,8 +16,8 @@ const NO_NAMES: readonly string[] = [];
 export class SessionOrder {
   readonly #latches: TimedLatches;
 
-  constructor(clock: Pick<Clock, 'setTimer'>, queuePool: QueuePool) {
-    this.#latches = new TimedLatches("writes that wait for their client's earlier writes", clock, queuePool, tooLate);
+  constructor(clock: Pick<Clock, 'setTimer'>, quota: QueueQuota) {
+    this.#latches = new TimedLatches(clock, quota, tooLate);
   }
 
   /** Whether an earlier write of the session waits with one of the keys. Allocates nothing while no write waits. */

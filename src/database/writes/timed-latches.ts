@@ -1,11 +1,8 @@
 import type { CairnError } from '../../base/errors.js';
 import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
 import type { Clock } from '../../ports/clock.js';
-import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
+import type { QueueQuota } from '../../ports/queue-pool.js';
 import { workSpecOf, type Work } from './step.js';
-
-/** Like the limit of bytes, this limit applies to all partitions together. Further writes are rejected. */
-const MAX_WAITING = 16_384;
 
 /** The latches of one write. */
 export interface WriteLatches {
@@ -21,14 +18,13 @@ export class TimedLatches extends KeyLatches {
   readonly #tooLate: (work: Work, waitedMs: number) => CairnError;
 
   constructor(
-    queueName: string,
     clock: Pick<Clock, 'setTimer'>,
-    queuePool: QueuePool,
+    quota: QueueQuota,
     tooLate: (work: Work, waitedMs: number) => CairnError,
   ) {
     super();
     this.#clock = clock;
-    this.#quota = queuePool.quota(queueName, MAX_WAITING);
+    this.#quota = quota;
     this.#tooLate = tooLate;
   }
 

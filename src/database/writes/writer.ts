@@ -57,6 +57,8 @@ import type { ValueValidator } from './value-validator.js';
  * not loop for ever.
  */
 const MAX_REPEATS = 16;
+/** This many writes of all partitions may wait for latches. Further writes are rejected. */
+const MAX_LATCHED_WRITES = 16_384;
 /** This many writes may hold the rows of their ranges at the same time. */
 export const MAX_RANGE_WRITES = 4;
 /** This many transactions may scan their compared ranges at the same time. Each scan holds blocks of the cache. */
@@ -125,8 +127,9 @@ export class Writer {
     this.#state = new EvaluationState(engine, validator, host);
     this.#rangeSlice = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'elapsed' });
     this.#patches = new PatchAdmission(clock, queuePool);
-    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, queuePool);
-    this.#sessionOrder = new SessionOrder(clock, queuePool);
+    const latchQuota = queuePool.quota('writes that wait for earlier writes to their keys', MAX_LATCHED_WRITES);
+    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, latchQuota);
+    this.#sessionOrder = new SessionOrder(clock, latchQuota);
     this.#expiryCleanup = new ExpiryCleanup(options, (partition, step) => this.execute(partition, step));
     this.#locks = locks;
     this.#validator = validator;

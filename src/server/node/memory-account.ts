@@ -26,7 +26,7 @@ const SPARE_BUFFER_SHARE = 1 / 4;
 const MAX_SPARE_BUFFER_BYTES = 16 << 20;
 /** The stages of the memory budget other than `response`. Each may exceed the budget by one message. */
 const MESSAGE_STAGES = 5;
-// These queues share the pool: the router, forwarded calls, the coordinator, writes that wait for locked keys, check
+// These queues share the pool: the router, forwarded calls, the coordinator, writes that wait for locked keys or for
 // latches, patches, the gate of a split, logins, queries, query steps, replica reads, responses to clients, responses
 // to peers, etcd's waiting calls, and plugin calls. A mirror's writes replace the coordinator.
 const QUEUES = 15;
