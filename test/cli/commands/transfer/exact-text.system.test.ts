@@ -67,7 +67,7 @@ test('JSON keeps its exact text through every pair of commands', async (t) => {
   const exported = (await cairn('export', 'k:')).out;
   const outputs = {
     export: exported,
-    'an export with an unknown member': exported.replaceAll(/^\{"key"/gm, '{"db":0,"key"'),
+    'an export with other spacing': exported.replaceAll(/^\{"key"/gm, '{ "key" '),
     range: (await cairn('range', 'k:')).out,
     query: (await cairn('query', 'k:')).out,
     'a range of HTTP': await (await fetch(`${url}/api/v1/kv/range?prefix=k:&download=true`)).text(),

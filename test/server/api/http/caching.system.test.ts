@@ -49,7 +49,7 @@ for (const server of ['auto', 'node']) {
       ['application/json', '', 'no-store'],
       ['application/json', '?raw=true', 'no-store'],
     ] as const) {
-      await put(url, type, '{"value":1}');
+      await put(url, type, type === 'application/json' ? '{"value":1}' : '<svg/>');
       const whole = await headersOf(url + query);
       const unchanged = await headersOf(url + query, { headers: { 'If-None-Match': whole.get('etag')! } });
       assert.deepEqual(described(whole).slice(0, 2), [caching, type]);
