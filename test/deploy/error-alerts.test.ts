@@ -36,7 +36,9 @@ test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, a
       callJson(`${urlOf(etcdPort)}/v3/lease/keepalive`, { ID: 1 }),
       assert.rejects(etcd.call('Lock', { name: bytes('lock'), lease: 1n })),
     ]);
-    assert.deepEqual([overHttp.slice(0, 3), binary!.body], ['409', 'batch']);
+    // One key is a mistake of the client. The status is 409 if other keys fail too.
+    assert.match(overHttp, /^(422|409)/);
+    assert.equal(binary!.body, 'batch');
   };
   const sendUntil = (expression: string): Promise<void> =>
     until(expression, async () => {
