@@ -9,6 +9,17 @@ import { startInProcess } from '../integration/node-in-process.js';
 import { projectRoot } from '../tidy/source-tree.js';
 
 const run = promisify(execFile);
+/**
+ * This test iterates the newer of two Keyv objects on one store. Keyv 5 does not tell the adapter which of them calls,
+ * and the older object would get the entries of the newer one. So the adapter refuses both.
+ */
+const SHARES_A_STORE = "iterator() doesn't yield values from other namespaces";
+
+interface Result {
+  readonly title: string;
+  readonly status: string;
+  readonly failureMessages: readonly string[];
+}
 
 /** Installs Keyv's own test suite outside the checkout, and runs it with the adapter and a real node. */
 export async function runKeyvSuite(t: TestContext): Promise<void> {
@@ -24,8 +35,16 @@ export async function runKeyvSuite(t: TestContext): Promise<void> {
     ENDPOINT: `127.0.0.1:${node.clientPort}`,
   };
   const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--reporter=json', '--testTimeout=60000'];
-  const { stdout } = await run(process.execPath, [...vitest, '--hookTimeout=60000'], { cwd: folder, env });
-  const { numTotalTests, numPassedTests } = JSON.parse(stdout) as { numTotalTests: number; numPassedTests: number };
-  assert.ok(numTotalTests >= 30, `the suite has ${numTotalTests} tests`);
-  assert.equal(numPassedTests, numTotalTests);
+  const { stdout } = await run(process.execPath, [...vitest, '--hookTimeout=60000'], { cwd: folder, env }).catch(
+    (failure: { stdout: string }) => failure,
+  );
+  const { testResults } = JSON.parse(stdout) as { testResults: { assertionResults: Result[] }[] };
+  const results = testResults.flatMap(({ assertionResults }) => assertionResults);
+  assert.ok(results.length >= 30, `the suite has ${results.length} tests`);
+  const failed = results.filter(({ status }) => status !== 'passed');
+  assert.deepEqual(
+    failed.map(({ title }) => title),
+    [SHARES_A_STORE],
+  );
+  assert.match(failed[0]!.failureMessages[0]!, /give each Keyv a KeyvCairn of its own/);
 }

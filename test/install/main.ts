@@ -150,7 +150,7 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
 });
 
 // After the builds: one of its tests must read a key within a second.
-test("Keyv's own test suite passes with the adapter", runKeyvSuite);
+test("Keyv's own test suite passes with the adapter, except where two namespaces share a store", runKeyvSuite);
 
 async function npm(cwd: string, ...args: string[]): Promise<string> {
   return (await run('npm', args, { cwd, env, timeout: LIMIT_MS, maxBuffer: 1 << 26 })).stdout;
