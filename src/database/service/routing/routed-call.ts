@@ -85,6 +85,11 @@ export abstract class RoutedCall {
     return !this.isRead && !this.isSetAside;
   }
 
+  /** Whether later writes may have to wait for an attempt of this write. */
+  get holdsLane(): boolean {
+    return this.waitsInLane;
+  }
+
   /** Whether anybody still waits for the answer. */
   get isWanted(): boolean {
     return true;

@@ -5,6 +5,7 @@ import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-cod
 import type { Command, Done, Outcome } from '../../commands/command.js';
 import { isAbandoned, senderRefusal } from '../../commands/parts.js';
 import { commandBytes, ownCommand } from '../../commands/command-table.js';
+import { isAcrossPartitions } from '../../commands/txn.js';
 import type { LocalService } from '../service.js';
 import { ONLY_ID, RoutedCall, isPeerRefusal, isRoutingRefusal, unknownOutcome, type Refused } from './routed-call.js';
 
@@ -23,6 +24,11 @@ export class RoutedWrite extends RoutedCall {
     this.command = ownCommand(command);
     this.#done = done;
     this.bytes = commandBytes(command);
+  }
+
+  /** A transaction across partitions may wait for seconds, and has no place in the order anyway. */
+  override get holdsLane(): boolean {
+    return this.waitsInLane && !isAcrossPartitions(this.command, this.partition);
   }
 
   override get isWanted(): boolean {

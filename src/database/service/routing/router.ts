@@ -125,7 +125,7 @@ export class Router {
   }
 
   #sendWrite(call: RoutedCall, nodeId: string): void {
-    if (!call.isSetAside) call.endAttempt = this.lanes[call.partition]!.begin(nodeId);
+    if (call.holdsLane) call.endAttempt = this.lanes[call.partition]!.begin(nodeId);
     if (nodeId === this.#nodeId) this.#runLocal(call);
     else this.#forward(nodeId, call);
   }
