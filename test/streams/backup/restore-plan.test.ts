@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { completeName } from '../../../src/streams/backup/format/names.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
 import { ownerOf } from '../../../src/streams/backup/ownership.js';
 import { MemoryBackup, put } from './backup-fixture.js';
@@ -28,6 +29,14 @@ test('a plan has the newest complete full backup at or below the revision and th
       String(when),
     );
   }
+});
+
+test('a resumed full backup before a gap does not hide a full backup that began after the gap', async () => {
+  const target = new MemoryBackup()
+    .base(20, [put('a', '1', 5)])
+    .changes(20, 40)
+    .lines(completeName({ begun: 10, revision: 30 }), []);
+  assert.equal((await planRestore(target, 35)).fullRevision, 20);
 });
 
 test('of the changes of two writers a plan has only as many as it needs', async () => {

@@ -49,8 +49,8 @@ export async function planRestore(
   const possible = fullBackups.filter((full) => full.isComplete && full.revision <= revision).reverse();
   let problem: CairnError | null = null;
   for (const full of possible) {
-    // The incremental files have a gap after this full backup, and therefore also after all earlier full backups.
-    if (reachOf(changes, full.begun) < revision) break;
+    // A resumed full backup can end after another and begin before it, so the next one may be behind the gap.
+    if (reachOf(changes, full.begun) < revision) continue;
     try {
       return await planFrom(target, full, changes, revision);
     } catch (error) {
