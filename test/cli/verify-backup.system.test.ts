@@ -28,3 +28,14 @@ test('a backup is verified in a node of its own, which is gone afterwards, also 
   const left = readdirSync(directory).filter((name) => name.startsWith('cairn-playground'));
   assert.deepEqual(left, []);
 });
+
+test('a backup with a gap or with damaged settings fails its verification', async (t) => {
+  const backup = new MemoryBackup().base(10, []).changes(10, 20).changes(30, 40);
+  const gap = await runCli(['backup', 'verify', folderOf(t, backup)]);
+  assert.notEqual(gap.code, 0);
+  assert.match(gap.err, /some are missing.* --to 20\n/);
+  await backup.changes(20, 30).write('settings/0000000000000010.json', Buffer.from('{"users":['));
+  const damaged = await runCli(['backup', 'verify', folderOf(t, backup)]);
+  assert.notEqual(damaged.code, 0);
+  assert.match(damaged.err, /settings\/0000000000000010\.json/);
+});

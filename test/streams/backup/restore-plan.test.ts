@@ -160,3 +160,30 @@ test('a target without a backup, or with one of another version, is refused', as
   await target.remove('cairn-backup.json');
   await assert.rejects(ownerOf(target), /memory has no backup: no file cairn-backup\.json/);
 });
+
+test('the newest state behind a gap is refused with the last time that can be restored', async () => {
+  const target = new MemoryBackup().base(4_096_000, []).changes(4_096_000, 8_192_000).changes(12_288_000, 16_384_000);
+  const message = /last time that can be restored is 2025-01-01T00:00:02.000Z\. .* --to 8192000$/;
+  for (const when of ['newest', 13_000_000] as const) {
+    await assert.rejects(planRestore(target, when), { code: 'history_gone', message });
+  }
+  assert.equal((await planRestore(target, 8_192_000)).revision, 8_192_000);
+  assert.equal((await planRestore(target.base(14_336_000, []), 'newest')).revision, 16_384_000);
+});
+
+test('files that are still being written are no gap', async () => {
+  const target = new MemoryBackup().base(10, []).changes(10, 20).changes(30, 40);
+  target.lines('base/0000000000000070/000001.ndjson.gz', [put('a', '1', 5)]);
+  const list = target.list.bind(target);
+  const written = [
+    [20, 30],
+    [50, 60],
+  ] as const;
+  target.list = async (prefix) => {
+    const files = await list(prefix);
+    // Each listing misses one file, and shows the next.
+    if (prefix === 'changes/') for (const [from, to] of written) target.changes(from, to);
+    return files;
+  };
+  assert.equal((await planRestore(target, 'newest')).revision, 40);
+});

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { clockStepsIn } from '../../../streams/backup/restore/past-settings.js';
+import { clockStepsIn, settingsAt } from '../../../streams/backup/restore/past-settings.js';
 import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { ALL_KEYS, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState, type PastPages } from '../../../streams/backup/restore/past-state.js';
@@ -25,6 +25,8 @@ export async function verifyBackup(terminal: Terminal, name: string, options: Ve
   const source = await openBackup(terminal, name, options);
   const clockSteps = await clockStepsIn(source.target);
   const plan = await planRestore(source.target, options.to, clockSteps);
+  // A restore fails if the settings file is damaged, so the verification must fail too.
+  await settingsAt(source.target, plan.revision);
   const open = (span: KeyRange): Promise<PastState> => PastState.open(plan, source, span);
   const past = await open(ALL_KEYS);
   const when = `as it was at ${timeOf(plan.revision, clockSteps)}`;

@@ -34,14 +34,15 @@ export interface RestorePlan {
 
 /**
  * Chooses the newest full backup at or below `when`, and the changes from there on. Throws
- * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
+ * `history_gone` if the backup does not have the revision, or if its newest changes lie behind a gap.
+ * Throws `corruption` for a missing file of the full backup.
  */
 export async function planRestore(
   target: BackupTarget,
   when: RestoreTarget,
   clockSteps: ClockSteps = NO_STEPS,
 ): Promise<RestorePlan> {
-  const { fullBackups, changes, spans } = await listBackup(target);
+  const { fullBackups, changes, spans } = await listUpTo(target, when, clockSteps);
   const revision = revisionOf(when, spans, clockSteps);
   if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
     throw notCovered(revision, spans, clockSteps);
@@ -60,6 +61,30 @@ export async function planRestore(
     }
   }
   throw problem ?? notCovered(revision, spans, clockSteps);
+}
+
+/** Lists the backup. Throws `history_gone` if `when` lies behind a gap that no later full backup closes. */
+async function listUpTo(
+  target: BackupTarget,
+  when: RestoreTarget,
+  clockSteps: ClockSteps,
+): ReturnType<typeof listBackup> {
+  const first = await listBackup(target);
+  const newest = first.changes.reduce((highest, { to }) => Math.max(highest, to), 0);
+  const wanted = when === 'newest' ? newest : Math.min(newest, revisionOf(when, first.spans, clockSteps)!);
+  const isReached = ({ spans }: typeof first): boolean => (spans.at(-1)?.to ?? Infinity) >= wanted;
+  if (isReached(first)) return first;
+  // A listing is not atomic, so it can miss a file that a running backup has just written, and show the next file.
+  const second = await listBackup(target);
+  if (isReached(second)) return second;
+  const last = second.spans.at(-1)!.to;
+  const [lastTime, newestTime] = [last, newest].map((at) => isoTime(wallMsAt(clockSteps, at)));
+  throw new CairnError(
+    'history_gone',
+    `the backup has changes up to ${newestTime}, but some are missing, so the last time that can be restored is ` +
+      `${lastTime}. Put the missing incremental files back, or wait for the next full backup if the cluster still ` +
+      `runs. To do without the later changes, pass --to ${last}`,
+  );
 }
 
 /** Returns undefined if nothing can be restored. */
