@@ -23,7 +23,11 @@ export interface BackupTarget {
   create(name: string, bytes: Uint8Array): Promise<boolean>;
   /** Has no effect without the file. */
   remove(name: string): Promise<void>;
+  /** A store that can keep deleted files has this view. It lists those files too, and `remove` erases only those. */
+  withDeleted?(): Prunable;
 }
+
+export type Prunable = Pick<BackupTarget, 'list' | 'remove'>;
 
 /** How to reach an S3-compatible store. What is missing comes from the environment. */
 export interface TargetSettings extends SseSettings {

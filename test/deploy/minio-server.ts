@@ -42,12 +42,16 @@ export class MinioServer {
   }
 
   /** Variables with temporary credentials whose policy denies uploads without server-side encryption. */
-  async credentialsDemandingSse(): Promise<Record<string, string>> {
+  credentialsDemandingSse(): Promise<Record<string, string>> {
+    return this.credentialsDenying('s3:PutObject', { Null: { 's3:x-amz-server-side-encryption': ['true'] } });
+  }
+
+  /** Variables with temporary credentials that allow everything but this action. */
+  async credentialsDenying(action: string, Condition?: object): Promise<Record<string, string>> {
     const Resource = ['arn:aws:s3:::*'];
-    const Condition = { Null: { 's3:x-amz-server-side-encryption': ['true'] } };
     const Statement = [
       { Effect: 'Allow', Action: ['s3:*'], Resource },
-      { Effect: 'Deny', Action: ['s3:PutObject'], Resource, Condition },
+      { Effect: 'Deny', Action: [action], Resource, Condition },
     ];
     const Policy = JSON.stringify({ Version: '2012-10-17', Statement });
     const body = new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', Policy }).toString();
@@ -60,6 +64,15 @@ export class MinioServer {
       AWS_SECRET_ACCESS_KEY: member('SecretAccessKey'),
       AWS_SESSION_TOKEN: member('SessionToken'),
     };
+  }
+
+  /** Sends a signed request, and resolves with the body of its response. */
+  async request(method: string, path: string, body: string | null = null): Promise<string> {
+    const client = new AwsClient({ ...MINIO_KEYS, service: 's3', region: 'us-east-1' });
+    const response = await client.fetch(`${this.endpoint}/${path}`, { method, body });
+    const text = await response.text();
+    assert.ok(response.ok, text);
+    return text;
   }
 
   /** The algorithm with which MinIO has encrypted an object, or null. */

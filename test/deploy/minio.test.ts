@@ -8,6 +8,9 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { localPort } from '../../bench/runner/loopback.js';
 import { claim, markerAtHead } from '../../src/streams/backup/ownership.js';
+import { changesName } from '../../src/streams/backup/format/names.js';
+import { revisionAtMs } from '../../src/base/times.js';
+import { MemoryBackup } from '../streams/backup/backup-fixture.js';
 import { keyIdText } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import { claimFolder, FileSender } from '../../src/streams/feeds/sinks/file-sender.js';
@@ -216,6 +219,41 @@ test('backups in MinIO', { skip }, async (suite) => {
       assert.equal((await runCli(['backup', 'list', backup[2]!], '', store)).code, 0);
     },
   );
+
+  await suite.test('prune erases the versions of outdated files and of no others, or it fails', async () => {
+    await minio.request('PUT', 'versioned');
+    const enabled = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>';
+    await minio.request('PUT', 'versioned?versioning', enabled);
+    const [old, kept, newest] = [10, 5, 0].map((days) => revisionAtMs(Date.now() - days * 86_400_000)) as [
+      number,
+      number,
+      number,
+    ];
+    const { files } = new MemoryBackup().base(old, []).changes(old, kept).base(kept, []).changes(kept, newest);
+    const target = openTarget('s3://versioned/p', {}, store);
+    for (const [name, bytes] of files) await target.write(name, bytes);
+    // The versions of this file fill more than one page of a listing.
+    for (let i = 0; i < 1001; i++) await target.write(changesName(old, kept), Buffer.from('old'));
+    const [pruned, mistaken] = [changesName(old, kept), changesName(newest, newest + 1)];
+    await target.write(mistaken, Buffer.from('retained'));
+    for (const name of [pruned, mistaken]) await target.remove(name);
+    const prune = (variables: Variables, ...more: string[]): Promise<Ended> =>
+      cairn({ ...store, ...variables }, 'backup', 'prune', target.address, '--keep', '1d', ...more);
+    const versioned = async (): Promise<string[]> => {
+      const listing = await minio.request('GET', 'versioned?versions');
+      return [...new Set(Array.from(listing.matchAll(/<Key>p\/([^<]*)/g), ([, name]) => name!))].sort();
+    };
+
+    assert.match((await prune({}, '--dry-run')).out, /"files":3,/);
+    const denied = await prune(await minio.credentialsDenying('s3:DeleteObjectVersion'));
+    assert.equal(denied.code, 1, denied.out);
+    assert.match(denied.err, /access is denied.* remain as older versions/);
+    assert.ok((await versioned()).includes(pruned));
+    assert.match((await prune({})).out, /"files":3,/);
+    const live = (await target.list('')).map(({ name }) => name);
+    assert.equal(live.length, 4);
+    assert.deepEqual(await versioned(), [...live, mistaken].sort());
+  });
 
   await suite.test('a wrong secret is an error that does not ask for another try', async () => {
     const wrong = { ...store, AWS_SECRET_ACCESS_KEY: 'another secret' };

@@ -58,7 +58,10 @@ export interface S3ErrorContext {
   readonly quotesAnswers: boolean;
 }
 
-const TRANSIENT_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
+/** A store responds with this status to a request or a header that it does not support. */
+export const NOT_IMPLEMENTED = 501;
+/** A request that gets 307 is repeated at its own address, because following a redirect could send data elsewhere. */
+const TRANSIENT_STATUS: ReadonlySet<number> = new Set([307, 408, 429, 500, 502, 503, 504]);
 /** `ConditionalRequestConflict`: somebody else writes the same name now. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'RequestTimeout',

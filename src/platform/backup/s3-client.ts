@@ -50,6 +50,8 @@ const SLOWEST_BYTES_PER_MS = 100;
 
 /** Signs requests to one bucket, sends them, and repeats them after a transient failure. */
 export class S3Client {
+  /** True once a response has shown that the bucket keeps versions. */
+  hasSeenVersions = false;
   readonly #options: S3ClientOptions;
   readonly #base: string;
   readonly #isAmazon: boolean;
@@ -92,6 +94,7 @@ export class S3Client {
         return null;
       });
       if (answer !== null) {
+        this.hasSeenVersions ||= (answer.headers.get('x-amz-version-id') ?? 'null') !== 'null';
         if (failures < attempts && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
         if (failures === attempts || !isTransientAnswer(answer)) return answer;
       }

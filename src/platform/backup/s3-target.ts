@@ -4,14 +4,13 @@ import type { SseSettings } from '../../base/s3-encryption.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import { checkFileName, checkPrefix, isFileName } from './file-name.js';
 import { endpointOf } from './s3-address.js';
-import { parseListing, type S3Answer, encryptionAdvice, errorCode } from './s3-answer.js';
+import { parseListing, type S3Answer, encryptionAdvice, errorCode, NOT_IMPLEMENTED } from './s3-answer.js';
 import { S3Client, type S3ClientOptions } from './s3-client.js';
+import { S3Versions } from './s3-versions.js';
 
 /** Tells a writer whether an object is its own. */
 const WRITER = 'x-amz-meta-cairn-writer';
 const SSE = 'x-amz-server-side-encryption';
-/** Stores that do not support `If-None-Match` respond with this status. */
-const NOT_IMPLEMENTED = 501;
 
 export interface S3TargetOptions extends Omit<S3ClientOptions, 'address'> {
   /** The prefix of the keys in the bucket, without a slash at either end. It may be empty. */
@@ -37,6 +36,10 @@ export class S3Target implements BackupTarget {
     this.#client = new S3Client({ ...options, address: this.address });
     this.#folder = prefix === '' ? '' : `${prefix}/`;
     this.#encryption = options.encryption ?? {};
+  }
+
+  withDeleted(): S3Versions {
+    return new S3Versions(this.#client, this.#folder);
   }
 
   async list(prefix: string): Promise<readonly BackupFile[]> {

@@ -11,6 +11,9 @@ export type S3Fault =
   | 'hangs'
   | 'answers-500'
   | 'answers-429'
+  /** The redirect leads to an address that must get no request. */
+  | 'answers-307'
+  | 'answers-403'
   /** The request is carried out. Its answer ends in the middle. */
   | 'cuts-its-answer'
   /** The request is carried out. There is no answer. */
@@ -153,6 +156,8 @@ export class S3Server {
 
 function faultyAnswer(fault: S3Fault | undefined): Answer | null {
   if (fault === 'answers-500') return failure(500, 'InternalError');
+  if (fault === 'answers-307') return { ...failure(307, 'TemporaryRedirect'), headers: { location: '/elsewhere' } };
+  if (fault === 'answers-403') return failure(403, 'AccessDenied');
   if (fault === 'answers-429') return { status: 429 };
   if (fault === 'is-full') return failure(507, 'XMinioStorageFull');
   if (fault === 'answers-html')

@@ -29,7 +29,14 @@ async function withStore(body: (world: World) => Promise<void>): Promise<void> {
 }
 
 const BYTES = Buffer.from('some bytes');
-const PASSING: readonly S3Fault[] = ['hangs', 'answers-500', 'answers-429', 'cuts-its-answer', 'loses-its-answer'];
+const PASSING: readonly S3Fault[] = [
+  'hangs',
+  'answers-500',
+  'answers-429',
+  'answers-307',
+  'cuts-its-answer',
+  'loses-its-answer',
+];
 
 for (const fault of PASSING) {
   test(`each call succeeds behind a request that the store ${fault.replaceAll('-', ' ')}`, () =>
@@ -246,4 +253,12 @@ test('a write fails if the store ignores the request for server-side encryption'
     const target = open({ encryption: { sse: 'AES256' } });
     await assert.rejects(target.write('a', BYTES), /ignores the request for server-side encryption/);
     await assert.rejects(target.create('b', BYTES), /ignores the request for server-side encryption/);
+  }));
+
+test('a store without versions need neither implement nor allow their listing', () =>
+  withStore(async ({ server, target }) => {
+    await target.write('a', BYTES);
+    assert.deepEqual(await target.withDeleted().list(''), []);
+    server.faults.push('answers-403');
+    assert.deepEqual(await target.withDeleted().list(''), []);
   }));

@@ -46,7 +46,7 @@ Examples:
     .addOption(timeoutOption())
     .hook('preAction', () => preferForOomKiller(terminal))
     .action(verifyBackup.bind(null, terminal));
-  add('prune', 'delete the backup files that are older than the retention in --keep')
+  add('prune', 'delete the backup files that are older than the retention in --keep, with all their S3 versions')
     .requiredOption(
       '--keep <times>',
       `how long to keep backups: with ${DEFAULT_KEEP} you can restore to any second of the last 7 days, ` +
@@ -88,11 +88,14 @@ async function runPrune(terminal: Terminal, name: string, options: PruneOptions)
   const keep = parseKeep(options.keep);
   const expected = `times such as ${DEFAULT_KEEP}, the first at least 1h`;
   if (keep === null) throw new UsageError(`--keep: expected ${expected}; found "${options.keep}"`);
-  const { target } = await openBackup(terminal, name, options);
-  const { spans } = await listBackup(target);
+  const { stored } = await openBackup(terminal, name, options);
+  const { spans } = await listBackup(stored);
   const nowMs = pruningMs(revisionToMs(spans.at(-1)?.to ?? 0), Date.now());
   const isDry = options.dryRun === true;
-  const answer = { ...(isDry && { dryRun: true }), ...(await prune(target, keep, nowMs, () => isDry)) };
+  const deleted = await prune(stored, keep, nowMs, () => isDry);
+  // A versioned bucket still has these files, and also those that the cluster has pruned.
+  const erased = stored.withDeleted ? await prune(stored.withDeleted(), keep, nowMs, () => isDry) : deleted;
+  const answer = { ...(isDry && { dryRun: true }), ...(erased.files > deleted.files ? erased : deleted) };
   await write(terminal, `${JSON.stringify(answer)}\n`);
 }
 

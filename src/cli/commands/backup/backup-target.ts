@@ -40,6 +40,8 @@ export interface OpenOptions extends BackupTargetOptions {
 export interface OpenBackup extends Owner {
   /** It decrypts the files of an encrypted backup. */
   readonly target: BackupTarget;
+  /** The target without decryption. */
+  readonly stored: BackupTarget;
   readonly compressor: Compressor;
 }
 
@@ -84,7 +86,7 @@ export async function openBackup(terminal: Terminal, address: string, options: O
   const clock = new NodeClock({ keepsAlive: true });
   const target = asUsage(() => openTarget(address, givenLocation(options), terminal.environment, clock));
   const owner = await ownerOf(target);
-  const backup = { ...owner, target, compressor: new GzipCompressor() };
+  const backup = { ...owner, target, stored: target, compressor: new GzipCompressor() };
   if (owner.keyId === undefined) {
     // Whoever can write to the target could have put plain files in place of the encrypted ones.
     if (keys !== undefined)

@@ -152,7 +152,7 @@ export function canBeRestored({ isComplete, begun, revision }: FullBackup, chang
 
 /** Lists the full backups and incremental files of a target, and what they can restore. */
 export async function listBackup(
-  target: BackupTarget,
+  target: Pick<BackupTarget, 'list'>,
 ): Promise<{ fullBackups: FullBackup[]; changes: ChangesFile[]; spans: Restorable[] }> {
   const fullBackups = fullBackupsOf(await target.list(FULL_BACKUPS));
   const changes = changesOf(await target.list(CHANGE_FILES));

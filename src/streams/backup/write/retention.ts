@@ -3,7 +3,7 @@
 // not delete anything either. `outdated` selects the files from the listing alone. `prune` deletes them in an order
 // that leaves a valid backup after every step.
 import { durationToMs, revisionToMs } from '../../../base/times.js';
-import type { BackupTarget } from '../../../ports/backup-target.js';
+import type { Prunable } from '../../../ports/backup-target.js';
 import {
   bytesIn,
   canBeRestored,
@@ -97,7 +97,7 @@ export function pruningMs(newestMs: number, wallMs: number): number {
  * files.
  */
 export async function prune(
-  target: BackupTarget,
+  target: Prunable,
   keep: Keep,
   nowMs: number,
   mustEnd: () => boolean,
