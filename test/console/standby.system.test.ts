@@ -26,6 +26,20 @@ test('the console of a source and its standby', { skip: NO_BROWSER }, async (t) 
   let sourceStopped: Promise<unknown> | undefined;
   afterwards(t, () => sourceStopped ?? source.stop());
   const following = ['--mirror-from', `127.0.0.1:${source.clientPort}`, '--standby', 'us'];
+  // A standby without a key file makes no first copy, but keeps following if it has a copy.
+  const plainFile = path.join(folder, 'plain');
+  writeFileSync(plainFile, 'plain', { mode: 0o600 });
+  const copying = await startInProcess(path.join(folder, 'us'), [
+    ...flags,
+    ...following,
+    '--encryption-key-file',
+    plainFile,
+  ]);
+  try {
+    await ready(copying);
+  } finally {
+    await copying.stop();
+  }
   const standby = await startInProcess(path.join(folder, 'us'), [...flags, ...following]);
   afterwards(t, () => standby.stop());
   await ready(standby);

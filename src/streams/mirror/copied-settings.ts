@@ -77,6 +77,10 @@ interface CachedExport extends ExportedSettings {
   readonly clusterVersion: number | undefined;
 }
 
+export const PLAIN_COPY: string =
+  'the source encrypts its data at rest, but this node has no key, and stores data in plain text. Start the node ' +
+  'with --encryption-key-file. That file has a key from `cairn key new`, or the word "plain" for no encryption';
+
 const NO_ACCESS: CopiedAccess = { ...EMPTY_CONFIG, trusted: [] };
 
 export class CopiedSettings {
@@ -88,8 +92,14 @@ export class CopiedSettings {
     this.#options = options;
   }
 
-  get isEncryptedHere(): boolean {
-    return (this.#options.encryptionKeys?.writingId ?? PLAIN) !== PLAIN;
+  /** Whether an operator has given this node a key, or has chosen `plain` in its key file. */
+  get hasKeyChoice(): boolean {
+    return this.#options.encryptionKeys !== undefined;
+  }
+
+  /** Throws `mirror_refused` if this node would store the data of an encrypted source in plain text by default. */
+  refusePlainCopy(json: string): void {
+    if (!this.hasKeyChoice && parseCopy(json).isEncrypted) throw new CairnError('mirror_refused', PLAIN_COPY);
   }
 
   /** Undefined until this node has a cluster map. */
@@ -105,7 +115,7 @@ export class CopiedSettings {
 
   /** The settings for an edge or a standby, as a linearizable read on any node of the source. */
   async export(isStandby: boolean): Promise<ExportedSettings> {
-    const { access, schemas, settings, clusterId } = this.#options;
+    const { access, schemas, settings, clusterId, encryptionKeys } = this.#options;
     const [config, set] = await Promise.all([access.latest(), schemas.latest()]);
     const clockSteps = settings.current(CLOCK_STEPS)?.steps;
     const cached = this.#exports.get(isStandby);
@@ -116,7 +126,7 @@ export class CopiedSettings {
       access: config && exportAccess(config, clusterId, isStandby),
       ...compatibleSchemas(exportSchemas(set)),
       ...(clockSteps && { clockSteps }),
-      ...(this.isEncryptedHere && { isEncrypted: true }),
+      ...((encryptionKeys?.writingId ?? PLAIN) !== PLAIN && { isEncrypted: true }),
       clusterVersion,
     };
     const text = JSON.stringify(copy);

@@ -7,7 +7,7 @@ import type { PromotionJson } from '../../base/promotion-json.js';
 import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
 import type { Timer } from '../../ports/clock.js';
 import { Contact } from './contact.js';
-import { CopiedSettings } from './copied-settings.js';
+import { CopiedSettings, PLAIN_COPY } from './copied-settings.js';
 import { SourceReplicator } from './source-replicator.js';
 import { noSource } from './forwarding.js';
 import { SourceLink, type MirrorFrom } from './link.js';
@@ -28,8 +28,6 @@ import type { MirrorContext, MirrorOptions } from './context.js';
 /** How soon a new leader of the meta group begins to follow. */
 const TICK_MS = 200;
 const REFRESH_MS = 250;
-const PLAIN_COPY =
-  'the source encrypts its data at rest, but this node stores it in plain text. Create a key with `cairn key new`, and start the node with --encryption-key-file';
 
 export class Mirror {
   readonly role: Role;
@@ -165,7 +163,7 @@ export class Mirror {
   }
 
   get #isPlainCopy(): boolean {
-    return this.role.isMirror && this.role.state.isSourceEncrypted === true && !this.#context.copied.isEncryptedHere;
+    return this.role.isMirror && this.role.state.isSourceEncrypted === true && !this.#context.copied.hasKeyChoice;
   }
 
   #stateName(): MirrorStateName {

@@ -136,6 +136,8 @@ class Session {
       // The first heartbeat bypasses the source's cache, which may have older settings than the previous session
       // stored.
       const pulse = await this.#heartbeat(true, true);
+      // A mirror that already has a copy keeps following, because stopping it would put the source's data at risk.
+      if (this.#context.role.state.mark === null) this.#context.copied.refusePlainCopy(pulse.settings);
       await this.#adoptLineage(pulse);
       await this.#applyHeartbeat(pulse);
       this.hasBegun = true;

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { masterKey } from '../../../../src/encoding/codec/encryption-keys.js';
+import { masterKey, NO_KEYS } from '../../../../src/encoding/codec/encryption-keys.js';
 import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { PAIR, stateOf, thirdSite } from './promotion-stories.js';
 import { Site } from '../../../../sim/cluster/mirrors/site.js';
@@ -27,6 +27,23 @@ for (const kind of ['edge', 'standby'] as const) {
       assert.match(b.status().warnings!.join(), /plain text.*--encryption-key-file/);
       await encrypt(world, b);
       assert.equal(b.status().warnings, undefined);
+    }));
+
+  test(`a new ${kind} copies nothing from an encrypted source until it has a key or chooses plain`, () =>
+    staged({ kind }, async (world) => {
+      const { a, b, scheduler, reached, swarm, prng } = world;
+      await encrypt(world, a);
+      const shared = { scheduler, reached, swarm, skewMs: 0, tuning: undefined, network: a.cluster.network };
+      const c = new Site({ ...shared, name: 'c', prng: prng.fork() });
+      c.following = { ...b.following!, standby: kind === 'edge' ? '' : 'c' };
+      await world.run(c.start());
+      await world.until('the mirror refuses', () => /--encryption-key-file/.test(c.status().error ?? ''));
+      await scheduler.runFor(10_000);
+      assert.equal(c.mark, 0);
+      c.moreOptions = { encryptionKeys: NO_KEYS };
+      await world.restart(c);
+      await world.until('the mirror has its copy', () => c.mark > 0);
+      assert.equal(c.status().warnings, undefined);
     }));
 }
 
