@@ -6,4 +6,6 @@ export interface EncryptionStatus {
   readonly neededKeys: readonly string[];
   /** The size of the files that still have to be rewritten with `key`. At 0, no crash can bring back an old file. */
   readonly bytesLeft: number;
+  /** The node does not run the backup, because the backup is unencrypted although nobody has chosen `plain`. */
+  readonly refusesBackup?: true;
 }

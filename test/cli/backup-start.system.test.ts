@@ -40,6 +40,33 @@ test('a backup goes to the store that the shell names, and start and status prin
   await backup({}, 'stop');
 });
 
+test('a repeated start keeps omitted options, and a stop keeps the retention', async (t) => {
+  const [store, other] = [await S3Server.start(), await S3Server.start()];
+  t.after(() => Promise.all([store.close(), other.close()]));
+  const secret = path.join(temporaryDirectory(t), 'secret');
+  fs.writeFileSync(secret, CREDENTIALS.secretAccessKey);
+  const start = async (...words: readonly string[]): Promise<unknown[]> => {
+    const { code, out, err } = await backup({}, 'start', ...words, '-o', 'json');
+    assert.equal(code, 0, err);
+    const { keep, baseEverySeconds, key, endpoint } = JSON.parse(out) as Record<string, unknown>;
+    return [keep, baseEverySeconds, key, endpoint];
+  };
+  const { endpoint } = store;
+  const keys = ['--access-key-id', CREDENTIALS.accessKeyId, '--secret-key-file', secret];
+  await start(PLACE, '--s3-endpoint', endpoint, '--s3-region', REGION, ...keys, '--keep', '90d', '--key', 'plain');
+  assert.deepEqual(await start(`${PLACE}/`, '--base-every', '1h'), ['90d', 3600, 'plain', endpoint]);
+  assert.deepEqual(await start(PLACE, '--s3-endpoint', `${endpoint}/`), ['90d', 3600, 'plain', endpoint]);
+  assert.deepEqual(await start(`${PLACE}-2`, '--keep', '60d'), ['60d', 3600, undefined, endpoint]);
+
+  const moved = await backup({}, 'start', PLACE, '--s3-endpoint', other.endpoint);
+  assert.match(moved.err, /no credentials for S3/);
+  assert.deepEqual(other.requests, []);
+
+  await backup({}, 'stop');
+  assert.deepEqual(await start(temporaryDirectory(t)), ['60d', 86_400, undefined, undefined]);
+  await backup({}, 'stop');
+});
+
 test('when the nodes have no keys for S3, start says that it is not this shell that lacks them', async (t) => {
   const store = await S3Server.start();
   t.after(() => store.close());

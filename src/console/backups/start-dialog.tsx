@@ -10,7 +10,7 @@ import { S3Fields } from '../parts/s3-fields.js';
 import { showToast } from '../parts/toasts.js';
 
 interface StartDialogProps {
-  /** The backup that runs, if any. The new plan replaces its plan. */
+  /** The backup that runs, if any. It supplies the settings that the form leaves empty. */
   readonly backup: Backup;
   readonly blocked: string | null;
   readonly onStarted: () => void;
@@ -26,7 +26,7 @@ const UNITS = [
 
 /** What the node tells of the plan. It does not tell the region, the addressing and the credentials. */
 export function planOf(backup: Backup): BackupPlan {
-  const { address, endpoint, sse, sseKmsKeyId, key, keep = '7d,4w,12m', baseEverySeconds = 86_400 } = backup;
+  const { address, endpoint, sse, sseKmsKeyId, key, keep, baseEverySeconds = 86_400 } = backup;
   const [unit, seconds] = UNITS.find(([, each]) => baseEverySeconds % each === 0) ?? ['s', 1];
   const baseEvery = `${baseEverySeconds / seconds}${unit}`;
   return { address: address ?? '', keep, baseEvery, key, endpoint, sse, sseKmsKeyId };
@@ -58,11 +58,11 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
     >
       {running !== null && (
         <p>
-          This replaces all settings. With another target, nothing more is copied to <code>{running}</code>. With a
-          shorter retention, older files are deleted.
+          With another target, nothing more is copied to <code>{running}</code>. With a shorter retention, older files
+          are deleted.
           {isS3(running) &&
-            ' The current S3 region, addressing style and credentials are not shown. If you had set them, ' +
-              'enter them again.'}
+            ' In the same bucket, an S3 field that you leave empty or at its default keeps its current setting. ' +
+              'To remove a setting, stop the backup first.'}
         </p>
       )}
       <Field
@@ -75,7 +75,7 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
       <Field
         label="Keep"
         {...field('keep')}
-        hint="With 7d,4w,12m you can restore to any second of the last 7 days, and to weekly full backups for 4 weeks and monthly ones for 12 months."
+        hint="Leave empty for the last retention, or else 7d,4w,12m. With 7d,4w,12m you can restore to any second of the last 7 days, and to weekly full backups for 4 weeks and monthly ones for 12 months."
       />
       <Field label="Full backup every" {...field('baseEvery')} />
       <Field

@@ -142,7 +142,7 @@ async function startServices(
   // Lower layers use these two features, which start after them. Until a feature is set here, its use is skipped.
   const late: { backups?: StreamLayer['backups']; splits?: Splits } = {};
   const encryption: Node['encryption'] = {
-    status: () => withBackupKey(local.encryption.status(), late.backups?.keyId),
+    status: () => withBackupKey(local.encryption.status(), late.backups ?? undefined),
   };
 
   const writes = await openWriteLayer(foundation);

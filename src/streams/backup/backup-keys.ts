@@ -1,6 +1,7 @@
 // The backup plan names its encryption key by id. The key itself is never sent between nodes: each node must have it in
 // its own key list. Any node may have to take over the backup, so `backup start` checks all nodes. A node that later
-// lacks the key refuses to run the backup, and the job moves to another node (rule backups-keep-their-key).
+// lacks the key refuses to run the backup, and the job moves to another node (rule backups-keep-their-key). An
+// encrypted node likewise refuses to run an unencrypted backup, unless an operator has chosen `plain`.
 import { CairnError } from '../../base/errors.js';
 import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -9,7 +10,7 @@ import type { EncryptionStatus } from '../../base/encryption-status.js';
 import { keyIdOf, type BackupOptions } from './plan.js';
 import { BACKUP_RPC } from './requests.js';
 
-export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
+export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger' | 'features'> {
   readonly encryptionKeys?: KeyList | undefined;
 }
 
@@ -41,19 +42,26 @@ export class BackupKeys {
     return keyId === PLAIN || this.#list.keys.some(({ id }) => id === keyId);
   }
 
-  /** Null for a plain backup. Throws `backup_refused` if this node lacks the key. */
+  /** Null for a plain backup. Throws `backup_refused` if this node lacks the key, or if the plan needs a choice. */
   keyOf(plan: Choice): MasterKey | null {
     const keyId = keyIdOf(plan);
-    if (!this.has(keyId)) throw new CairnError('backup_refused', lacking([this.#options.nodeId], keyId));
+    if (!this.has(keyId) || this.needsChoice(plan)) throw new CairnError('backup_refused', this.#warningHere(plan)!);
     return this.#list.keys.find(({ id }) => id === keyId) ?? null;
   }
 
-  /** Throws `backup_refused` if this node is encrypted and the plan chooses neither a key nor `plain`. */
-  requireChoice(plan: Choice): void {
-    if (!this.#isPlainByDefault(plan)) return;
-    const choice = `--key ${keyIdText(this.#list.writingId)} encrypts it, and --key plain does not ("key" in the API)`;
-    const text =
-      `node ${this.#options.nodeId} is encrypted, so you must choose an encryption key for the backup; ` + `${choice}`;
+  /** Below cluster version 11, a plan cannot record the choice, so an unencrypted backup keeps running. */
+  needsChoice(plan: Choice): boolean {
+    return this.#isPlainByDefault(plan) && this.#options.features.has('encrypted-backups');
+  }
+
+  /** Throws `backup_refused` for a start without a key, if this node or the running backup is encrypted. */
+  refuseNoChoice(runningId: KeyId): void {
+    const { writingId } = this.#list;
+    const [what, keyId] =
+      writingId === PLAIN ? ['the running backup', runningId] : [`node ${this.#options.nodeId}`, writingId];
+    if (keyId === PLAIN) return;
+    const choice = `--key ${keyIdText(keyId)} encrypts it, and --key plain does not ("key" in the API)`;
+    const text = `${what} is encrypted, so you must choose an encryption key for the backup; ${choice}`;
     throw new CairnError('backup_refused', text);
   }
 
@@ -103,14 +111,20 @@ export class BackupKeys {
   }
 }
 
-/** Adds the backup's key to `neededKeys`, so that an operator does not remove that key. */
-export function withBackupKey(status: EncryptionStatus, keyId: KeyId = PLAIN): EncryptionStatus {
+/** Adds the backup's key to `neededKeys`, so that an operator does not remove that key, or says that it needs one. */
+export function withBackupKey(
+  status: EncryptionStatus,
+  { keyId, needsKeyChoice } = { keyId: PLAIN, needsKeyChoice: false },
+): EncryptionStatus {
+  if (needsKeyChoice) return { ...status, refusesBackup: true };
   if (keyId === PLAIN || status.neededKeys.includes(keyIdText(keyId))) return status;
   return { ...status, neededKeys: [...status.neededKeys, keyIdText(keyId)] };
 }
 
 export function plainByDefault(nodeId: string, key: string): string {
-  const remedy = `start it in another folder or prefix with --key ${key}, and then delete the plain files`;
+  const remedy =
+    `run \`cairn backup start\` for another folder or prefix with --key ${key}, and then delete the plain files. ` +
+    'To keep it unencrypted, repeat its `cairn backup start` with --key plain';
   return `the backup is not encrypted, although node ${nodeId} is; ${remedy}`;
 }
 

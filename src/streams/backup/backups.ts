@@ -18,7 +18,15 @@ import type { Consumer, Consumers } from '../../database/watch/consumer.js';
 import { BackupKeys, type BackupKeysOptions } from './backup-keys.js';
 import { EncryptedTarget } from './encrypted-target.js';
 import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.js';
-import { BACKUP_PLAN, keyIdOf, planAt, type BackupOptions, type BackupPlan } from './plan.js';
+import {
+  BACKUP_PLAN,
+  keyIdOf,
+  planAt,
+  withKeptOptions,
+  type BackupChange,
+  type BackupOptions,
+  type BackupPlan,
+} from './plan.js';
 import { BACKUP_RPC, type BackupRequest, type BackupResponse } from './requests.js';
 import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
@@ -145,19 +153,34 @@ export class Backups {
     return keyIdOf(this.plan?.address ? this.plan : {});
   }
 
+  /** True if this node does not run the backup until an operator chooses a key or `plain` for it. */
+  get needsKeyChoice(): boolean {
+    return this.#wanted !== null && this.#keys.needsChoice(this.#wanted);
+  }
+
   /** The progress of this node's run. It is null if another node owns the job. */
   get progress(): BackupProgress | null {
     return this.job.assignment?.run?.backup.progress ?? null;
   }
 
   /** Resolves when the target has been checked and the plan is stored. An empty `address` stops the backup. */
-  async set(options: BackupOptions): Promise<void> {
-    if (options.address !== '') {
-      this.#options.settings.refuseOnMirror('the start of a backup');
-      this.#keys.requireChoice(options);
-    }
+  async set(change: BackupChange): Promise<void> {
+    if (change.address !== '') this.#options.settings.refuseOnMirror('the start of a backup');
+    await this.#plan.submit(this.#rpc, (epoch, stored) => {
+      return { kind: 'set', epoch, plan: this.#planAfter(change, stored) } as const;
+    });
+  }
+
+  #planAfter(change: BackupChange, stored: BackupPlan | null): BackupOptions {
+    const options = withKeptOptions(change, stored, this.#endpoint());
     const plan = planAt(this.#options.features, options);
-    await this.#plan.submit(this.#rpc, (epoch) => ({ kind: 'set', epoch, plan }) as const);
+    if (change.address === '' || change.key !== undefined) return plan;
+    // A key stays only with its target, because a new target is also the way to leave a lost or stolen key.
+    if (stored?.key !== undefined && this.#reach.open(plan).address === stored.address) {
+      return { ...plan, key: stored.key };
+    }
+    this.#keys.refuseNoChoice(keyIdOf(stored ?? {}));
+    return plan;
   }
 
   async status(): Promise<BackupStatus | null> {

@@ -3,6 +3,7 @@ import { parseKeyId, type KeyId } from '../../base/key-id.js';
 import { requireFeature, type Features } from '../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import type { TargetSettings } from '../../ports/backup-target.js';
+import { DEFAULT_KEEP } from './write/retention.js';
 
 /** The cluster setting that says where the cluster keeps its backup. */
 export interface BackupPlan {
@@ -32,6 +33,49 @@ export interface BackupPlan {
 
 /** What an operator chooses. */
 export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
+
+/** The options that an operator has named in a start or a stop. */
+export type BackupChange = Pick<BackupOptions, 'address' | 'settings'> & Partial<BackupOptions>;
+
+const DEFAULT_BASE_EVERY_MS = 86_400_000;
+
+/**
+ * Takes the options that `change` omits from the stored plan, except the key. `endpoint` is the S3 endpoint that the
+ * stored plan resolves to.
+ */
+export function withKeptOptions(
+  change: BackupChange,
+  stored: BackupPlan | null,
+  endpoint: string | null,
+): BackupOptions {
+  // The retention also outlasts a stop, or the next start would prune the history by the default retention.
+  const keep = change.keep ?? stored?.keep ?? DEFAULT_KEEP;
+  const baseEveryMs = change.baseEveryMs ?? (stored?.address ? stored.baseEveryMs : DEFAULT_BASE_EVERY_MS);
+  const isSameBucket = stored !== null && bucketOf(change) !== undefined && bucketOf(change) === bucketOf(stored);
+  const settings = isSameBucket ? withKeptSettings(change.settings, stored.settings, endpoint) : change.settings;
+  return { ...change, keep, baseEveryMs, settings };
+}
+
+function withKeptSettings(
+  given: TargetSettings,
+  stored: TargetSettings,
+  storedEndpoint: string | null,
+): TargetSettings {
+  const { sse, sseKmsKeyId, accessKeyId, secretAccessKey, sessionToken, ...location } = stored;
+  // Stored credentials must never be sent to another store.
+  const isSameStore = given.endpoint === undefined || given.endpoint.replace(/\/+$/, '') === storedEndpoint;
+  const keepsCredentials = isSameStore && (given.accessKeyId ?? given.secretAccessKey) === undefined;
+  return {
+    ...(isSameStore && location),
+    ...(keepsCredentials && { accessKeyId, secretAccessKey, sessionToken }),
+    ...(given.sse === undefined && { sse, sseKmsKeyId }),
+    ...given,
+  };
+}
+
+function bucketOf({ address }: Pick<BackupPlan, 'address'>): string | undefined {
+  return /^s3:\/\/([^/]+)/.exec(address)?.[1];
+}
 
 /**
  * Converts the options to the form that the cluster version allows. Throws `not_implemented` if an option needs a

@@ -41,7 +41,10 @@ async function start(t: TestContext, keys: KeyList) {
     backups: (machine) => {
       const { name } = cluster.hosts.find((host) => host.machine === machine)!;
       lists.set(name, { ...keys });
-      const ports = { openTarget: () => new MemoryTarget({ files }), compressor: INLINE_COMPRESSOR };
+      const ports = {
+        openTarget: (address: string) => Object.assign(new MemoryTarget({ files }), { address }),
+        compressor: INLINE_COMPRESSOR,
+      };
       return { ...ports, encryptionKeys: lists.get(name) };
     },
   });
@@ -138,14 +141,21 @@ test('Rule backups-keep-their-key: a node that lacks the key later says so, writ
   assert.deepEqual(neededKeys(leader), []);
 });
 
-test('a plain backup goes on when the nodes get encrypted, with a warning until plain is chosen', async (t) => {
-  const { run, leader, others, give, putAndCopy } = await start(t, NO_KEYS);
+test('a plain backup pauses when all nodes are encrypted, and continues without a gap once plain is chosen', async (t) => {
+  const { files, scheduler, run, leader, others, give, putAndCopy } = await start(t, NO_KEYS);
   const backups = backupsOf(leader);
   await run(backups.set(PLAN));
   assert.equal((await run(backups.status()))?.warning, null);
-  for (const host of [leader, ...others]) give(host, directoryKeys(KEY));
   await putAndCopy('a');
-  assert.match((await run(backups.status()))!.warning!, new RegExp(`is not encrypted.* --key ${ID}`));
+  // A new plan begins a new run, as a restart does.
+  await run(backups.set({ ...PLAN, keep: '8d' }));
+  for (const host of [leader, ...others]) give(host, directoryKeys(KEY));
+  await scheduler.runFor(1500);
+  const before = new Map(files);
+  await scheduler.runFor(30_000);
+  assert.deepEqual(files, before);
+  assert.match((await run(backups.status()))!.progress!.trouble!, new RegExp(`is not encrypted.* --key ${ID}`));
+  for (const { running } of [leader, ...others]) assert.equal(running!.node.encryption.status().refusesBackup, true);
   await assert.rejects(run(backups.set(PLAN)), {
     code: 'backup_refused',
     message: /choose an encryption key for the backup/,
@@ -153,7 +163,22 @@ test('a plain backup goes on when the nodes get encrypted, with a warning until 
   await assert.rejects(run(backups.set({ ...PLAN, key: ID })), { code: 'backup_refused', message: /cannot change/ });
   await run(backups.set({ ...PLAN, key: 'plain' }));
   assert.equal((await run(backups.status()))?.warning, null);
+  await putAndCopy('b');
+  assert.equal(spansOf(files).length, 1);
+  assert.equal(leader.running!.node.encryption.status().refusesBackup, undefined);
   await run(backups.set({ ...PLAN, address: '' }));
+});
+
+test('an omitted key stays for the same target, and another target needs a choice', async (t) => {
+  const { run, leader, others } = await start(t, directoryKeys('plain', KEY));
+  await run(backupsOf(leader).set({ ...PLAN, key: ID }));
+  const backups = backupsOf(others[0]!);
+  await run(backups.set(PLAN));
+  assert.equal((await run(backups.status()))?.key, ID);
+  await assert.rejects(run(backups.set({ ...PLAN, address: '/other' })), {
+    code: 'backup_refused',
+    message: /the running backup is encrypted, so you must choose/,
+  });
 });
 
 test('a target that is emptied under a plain backup takes a key only after a stop, and without plain files', async (t) => {

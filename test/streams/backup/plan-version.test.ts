@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planAt, type BackupOptions } from '../../../src/streams/backup/plan.js';
+import { planAt, withKeptOptions, type BackupOptions } from '../../../src/streams/backup/plan.js';
 import { featuresOf } from '../../../src/base/versions.js';
 import type { TargetSettings } from '../../../src/ports/backup-target.js';
 
@@ -32,4 +32,17 @@ test('server-side encryption needs cluster version 13', () => {
   const options = optionsWith({ sse: 'AES256' });
   assert.throws(() => planAt(featuresOf(12), options), { code: 'not_implemented' });
   assert.equal(planAt(featuresOf(13), options).settings.sse, 'AES256');
+});
+
+test('a start replaces credentials and server-side encryption as a whole, and keeps them only in their bucket', () => {
+  const [sse, keys] = [
+    { sse: 'aws:kms', sseKmsKeyId: 'k' },
+    { accessKeyId: 'a', secretAccessKey: 'b' },
+  ];
+  const stored = { ...optionsWith({ endpoint, ...sse, ...keys, sessionToken: 'c' }), epoch: 1, id: '' };
+  const after = (settings: TargetSettings, address = stored.address): TargetSettings =>
+    withKeptOptions({ address, settings }, stored, endpoint).settings;
+  assert.deepEqual(after(keys), { endpoint, ...sse, ...keys });
+  assert.deepEqual(after({ sse: 'AES256' }), { endpoint, sse: 'AES256', ...keys, sessionToken: 'c' });
+  for (const address of ['s3://bucket-2', '/folder', '']) assert.deepEqual(after({}, address), {});
 });

@@ -5,7 +5,7 @@ import type { EncryptionProgress } from '../../../base/cluster-json.js';
 import { keyIdText, parseKeyId, PLAIN } from '../../../base/key-id.js';
 import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { readKeyFile } from '../../../platform/secrets/read-keys.js';
-import { encryptionProgress } from '../../../server/api/management/encryption-progress.js';
+import { encryptionProgress, isBackupPaused } from '../../../server/api/management/encryption-progress.js';
 import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { NotServingError, throwAsUsage, UsageError } from '../../exit-code.js';
@@ -96,7 +96,8 @@ A key rotation is finished when every node answers, no node has data left to re-
 encryption is either on for all nodes or off for all nodes.
 A node that you have not restarted yet also has nothing to re-encrypt, so pass --key in scripts.
 
-The exit code is 6 when no node answers, or when --wait times out.
+The exit code is 6 when no node answers, or when --wait times out. It is 1, also with --wait, while
+the backup is paused because it has no key.
 
 Examples:
   cairn key status
@@ -129,6 +130,7 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
   const header = ['NODE', 'KEY', 'NEEDED KEYS', 'BYTES LEFT'];
   const cells = rows((bytes) => bytes.toLocaleString('en'));
   await writeRows(terminal, options.output, answer, header, cells, rawRows(rows(String)));
+  if (isBackupPaused(nodes)) throw new Error(printable(progress.message));
   if (options.wait !== undefined && !progress.isFinished) {
     throw new NotServingError(
       `the key rotation has not finished after ${options.wait} s. ${printable(progress.message)}`,
@@ -163,7 +165,7 @@ async function whenFinished(terminal: Terminal, options: Options): Promise<KeySt
       throw error;
     });
     const leftMs = endMs - performance.now();
-    if (!(status instanceof Error) && (status.isFinished || leftMs <= 0)) return status;
+    if (!(status instanceof Error) && (status.isFinished || isBackupPaused(status.nodes) || leftMs <= 0)) return status;
     if (status.message !== said) say(terminal, `waiting: ${printable(status.message)}`);
     said = status.message;
     await after(Math.max(0, Math.min(pauseMs, leftMs)));

@@ -29,8 +29,8 @@ import {
 type StartOptions = ManagementOptions &
   BackupTargetOptions &
   SseOptions & {
-    readonly keep: string;
-    readonly baseEvery: string;
+    readonly keep?: string;
+    readonly baseEvery?: string;
     readonly key?: string;
     readonly accessKeyId?: string;
     readonly secretKeyFile?: string;
@@ -45,15 +45,18 @@ const OLD_MISSING_CREDENTIALS = /expected credentials for S3|credentials.* found
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(backup.command(name).description(description), { timeoutMs });
-  const starting = add('start <target>', 'start a continuous backup to a folder or to S3', START_MS);
+  const starting = add(
+    'start <target>',
+    'start a continuous backup to a folder or to S3, or change it; omitted options keep their values',
+    START_MS,
+  );
   addSseOptions(addTargetOptions(starting))
     .option(
       '--keep <times>',
-      'how long to keep backups; by default you can restore to any second of the last 7 days, ' +
+      `how long to keep backups; at first ${DEFAULT_KEEP}: you can restore to any second of the last 7 days, ` +
         'and to weekly full backups for 4 weeks and monthly ones for 12 months',
-      DEFAULT_KEEP,
     )
-    .option('--base-every <duration>', 'time between two full backups', '1d')
+    .option('--base-every <duration>', 'time between two full backups; at first 1d')
     .option(
       '--key <id>',
       'id of the encryption key for the backup (see `cairn key status`), or "plain" for no encryption',
@@ -74,12 +77,14 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
       if (status.address === null || status.trouble !== null) throw new ReportedError(EXIT_CODES.error);
     },
   );
-  add('stop', 'stop the backup, and keep its files').action(async (options: ManagementOptions) => {
-    const { address } = await callManagement(options, calls.getBackup);
-    const status = await callManagement(options, calls.stopBackup);
-    if (address === null || options.output === 'json') await show(terminal, options, status);
-    if (address !== null) say(terminal, `stopped; the files stay in ${address}`);
-  });
+  add('stop', 'stop the backup, and forget its options except --keep; its files stay').action(
+    async (options: ManagementOptions) => {
+      const { address } = await callManagement(options, calls.getBackup);
+      const status = await callManagement(options, calls.stopBackup);
+      if (address === null || options.output === 'json') await show(terminal, options, status);
+      if (address !== null) say(terminal, `stopped; the files stay in ${address}`);
+    },
+  );
 }
 
 async function start(terminal: Terminal, target: string, options: StartOptions): Promise<void> {

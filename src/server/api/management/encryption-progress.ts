@@ -7,6 +7,7 @@ import type { EncryptionProgress } from '../../../base/cluster-json.js';
 import { keyIdText, PLAIN } from '../../../base/key-id.js';
 import { FEATURE_VERSIONS } from '../../../base/versions.js';
 import type { EncryptionStatus } from '../../../base/encryption-status.js';
+import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 
 export interface NodeEncryption {
   readonly id: string;
@@ -29,6 +30,11 @@ export function reportsEncryption(highestVersion: number | null | undefined): bo
 /** Whether a node that has answered writes with a key, or still needs one. */
 export function usesEncryption(nodes: readonly NodeEncryption[]): boolean {
   return nodes.some(({ encryption }) => encryption !== undefined && encryption.neededKeys.length > 0);
+}
+
+/** Whether no node runs the backup until an operator chooses a key or `plain` for it. */
+export function isBackupPaused(nodes: readonly NodeEncryption[]): boolean {
+  return nodes.length > 0 && nodes.every(({ encryption }) => encryption?.refusesBackup === true);
 }
 
 export function encryptionProgress(nodes: readonly NodeEncryption[]): EncryptionProgress {
@@ -54,6 +60,10 @@ export function encryptionProgress(nodes: readonly NodeEncryption[]): Encryption
       'unknown',
       `The release on ${names(older)} has no encryption, so the data there is unencrypted. ${remedy}`,
     );
+  }
+  if (isBackupPaused(nodes)) {
+    const problem = plainByDefault(known[0]!.id, known[0]!.key);
+    return open('partial', `The backup is paused: ${problem}. Keep all encryption keys.`);
   }
   if (rewriting.length > 0) {
     return open(

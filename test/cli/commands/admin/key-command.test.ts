@@ -148,3 +148,11 @@ test('key status does not print a key that is given as an id', async (t) => {
   const { code, err } = await runCli(['key', 'status', '--key', line, '--management', await cluster(t, [DONE])]);
   assert.deepEqual([code, err.includes(line)], [2, false]);
 });
+
+test('key status fails at once while the backup is paused for lack of a key', async (t) => {
+  const paused = { ...ROTATING, refusesBackup: true } as const;
+  const management = await cluster(t, [paused, PLAIN], [paused, paused]);
+  const { code, err } = await runCli(['key', 'status', '--wait', '--management', management]);
+  assert.equal(code, 1);
+  assert.match(err, /error: The backup is paused: .* --key 3fa94c21.* --key plain/);
+});

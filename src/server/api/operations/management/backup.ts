@@ -1,5 +1,5 @@
-import type { BackupOptions } from '../../../../streams/backup/plan.js';
-import { parseKeep } from '../../../../streams/backup/write/retention.js';
+import type { BackupChange } from '../../../../streams/backup/plan.js';
+import { DEFAULT_KEEP, parseKeep } from '../../../../streams/backup/write/retention.js';
 import { CairnError, startedWithout } from '../../../../base/errors.js';
 import { parseKeyId } from '../../../../base/key-id.js';
 import { SSE_ALGORITHMS, sseProblem } from '../../../../base/s3-encryption.js';
@@ -10,8 +10,6 @@ import { described, durationSchema, integer, object, problem, string, type Schem
 import type { ManagementCalls, BackupCalls } from './calls.js';
 import { jsonRoute, managementOperation, callerOf } from './json-route.js';
 
-const DEFAULT_KEEP = '7d,4w,12m';
-const DEFAULT_FULL_EVERY = '1d';
 const MIN_FULL_EVERY_MS = 60_000;
 
 export const SSE_MEMBERS: Readonly<Record<string, Schema>> = {
@@ -88,14 +86,14 @@ const plan = object(
     },
     baseEvery: {
       ...durationSchema,
-      description: 'the time between two full backups: seconds, or a duration such as "1d"',
-      examples: [DEFAULT_FULL_EVERY],
+      description: 'the time between two full backups: seconds, or a duration such as "1d", which is the default',
+      examples: ['1d'],
     },
     key: {
       ...string,
       description:
         'the id of the encryption key with which to encrypt the backup, or "plain" for an unencrypted backup. ' +
-        'Every node must have that key. Required if the node encrypts its data',
+        'Every node must have that key. Required for a new target if the node or the running backup is encrypted',
       examples: ['plain'],
     },
     endpoint: {
@@ -135,7 +133,10 @@ export const BACKUP = managementOperation(
     method: 'put',
     operationId: 'startBackup',
     summary: 'Start a continuous backup',
-    description: "Starts copying the cluster's data, and then every new write, to the backup target in `address`.",
+    description:
+      "Starts copying the cluster's data, and then every new write, to the backup target in `address`. " +
+      'If a backup is running, omitted members keep their values: `key` for the same target, ' +
+      'and the S3 settings for the same bucket.',
     body: { schema: plan, maxBytes: 16 << 10 },
     answer: async ({ exchange, members }, calls) => set(backupsOf(calls), exchange, optionsOf(members)),
   }),
@@ -144,14 +145,10 @@ export const BACKUP = managementOperation(
     method: 'delete',
     operationId: 'stopBackup',
     summary: 'Stop the backup',
-    description: 'Stops the continuous backup. The files that were already written stay in the backup target.',
-    answer: async ({ exchange }, calls) =>
-      set(backupsOf(calls), exchange, {
-        address: '',
-        settings: {},
-        keep: DEFAULT_KEEP,
-        baseEveryMs: MIN_FULL_EVERY_MS,
-      }),
+    description:
+      'Stops the continuous backup, and forgets its settings except `keep`. ' +
+      'The files that were already written stay in the backup target.',
+    answer: async ({ exchange }, calls) => set(backupsOf(calls), exchange, { address: '', settings: {} }),
   }),
 );
 
@@ -160,23 +157,17 @@ function backupsOf({ backups }: ManagementCalls): BackupCalls {
   return backups;
 }
 
-function optionsOf(members: JsonMembers): BackupOptions {
+function optionsOf(members: JsonMembers): BackupChange {
   const texts = members.names.map((name): [string, string] => {
     const value = members.value(name);
     return [name, name === 'baseEvery' && typeof value === 'number' ? String(value) : members.text(name)];
   });
-  const {
-    address = '',
-    keep = DEFAULT_KEEP,
-    baseEvery = DEFAULT_FULL_EVERY,
-    key,
-    ...settings
-  } = Object.fromEntries(texts);
+  const { address = '', keep, baseEvery, key, ...settings } = Object.fromEntries(texts);
   // Each node would resolve a relative path in its own way.
   if (!/^(?:\/|s3:\/\/|file:\/\/\/)/.test(address)) throw members.wrong('address', 's3://bucket/prefix or /folder');
-  if (parseKeep(keep) === null) throw members.wrong('keep', `for example ${DEFAULT_KEEP}`);
-  const baseEveryMs = secondsOrDurationToMs(baseEvery);
-  if (!(baseEveryMs >= MIN_FULL_EVERY_MS))
+  if (keep !== undefined && parseKeep(keep) === null) throw members.wrong('keep', `for example ${DEFAULT_KEEP}`);
+  const baseEveryMs = baseEvery === undefined ? undefined : secondsOrDurationToMs(baseEvery);
+  if (baseEveryMs !== undefined && !(baseEveryMs >= MIN_FULL_EVERY_MS))
     throw members.wrong('baseEvery', 'a duration of at least 1m, for example 1d');
   if (key !== undefined && parseKeyId(key) === null) {
     // The error does not quote the text, because it may be the key itself.
@@ -187,10 +178,16 @@ function optionsOf(members: JsonMembers): BackupOptions {
   }
   const wrongSse = sseProblem(settings);
   if (wrongSse !== null) throw new CairnError('invalid_request', wrongSse);
-  return { address, settings, keep, baseEveryMs, ...(key !== undefined && { key }) };
+  return {
+    address,
+    settings,
+    ...(keep && { keep }),
+    ...(baseEveryMs && { baseEveryMs }),
+    ...(key !== undefined && { key }),
+  };
 }
 
-async function set(backups: BackupCalls, exchange: Exchange, options: BackupOptions): Promise<object> {
+async function set(backups: BackupCalls, exchange: Exchange, options: BackupChange): Promise<object> {
   await backups.set(options);
   const { endpoint } = options.settings;
   exchange.context.logger.info(

@@ -34,21 +34,28 @@ const zoneOrNull = {
   examples: ['eu'],
 };
 const encryption = {
-  ...object({
-    key: {
-      ...string,
-      description:
-        'the id of the encryption key with which the node encrypts new files, or "plain" if it does not encrypt them',
+  ...object(
+    {
+      key: {
+        ...string,
+        description:
+          'the id of the encryption key with which the node encrypts new files, or "plain" if it does not encrypt them',
+      },
+      neededKeys: {
+        ...array(string),
+        description: 'the ids of the encryption keys that the node still needs, and that must stay in its list of keys',
+      },
+      bytesLeft: {
+        ...integer,
+        description: 'bytes of files that the node still has to re-encrypt with the key in `key`',
+      },
+      refusesBackup: {
+        const: true,
+        description: 'present if the node does not run the backup, because the backup was started without `key`',
+      },
     },
-    neededKeys: {
-      ...array(string),
-      description: 'the ids of the encryption keys that the node still needs, and that must stay in its list of keys',
-    },
-    bytesLeft: {
-      ...integer,
-      description: 'bytes of files that the node still has to re-encrypt with the key in `key`',
-    },
-  }),
+    ['key', 'neededKeys', 'bytesLeft'],
+  ),
   description:
     "the node's encryption state; absent if the node does not answer within a second, " +
     'or runs a release without encryption',
