@@ -221,7 +221,7 @@ test('a node that cannot check rights without a leader lets a browser go on reco
     });
   const resumed = await watch({ 'Last-Event-ID': '1' });
   assert.deepEqual([resumed.status, resumed.headers.get('content-type')], [200, 'text/event-stream; charset=utf-8']);
-  assert.match(await resumed.text(), /^retry: \d+\n\nevent: error\ndata: \{.*"code":"unavailable".*\}\n\n$/);
+  assert.match(await resumed.text(), /^retry: \d+\nid: 1\n\nevent: error\ndata: \{.*"code":"unavailable".*\}\n\n$/);
   assert.equal((await watch({})).status, 503);
   await t.test('it sends a stale read to another node, because it cannot serve that read', () =>
     until('the read is sent elsewhere', async () => {

@@ -24,9 +24,18 @@ export function prefersAnotherNode(request: HttpRequest, { traffic }: RequestSer
   return !isAdmitted || !STALE_READ.test(request.getQuery() ?? '');
 }
 
+/**
+ * Tells the reader of an event stream when to reconnect. By the standard, each stream starts with an empty id, and each
+ * blank line saves the stream's id. So the first block of a resumed stream must repeat `lastEventId`.
+ */
+export function retryBlock(delayMs: number, lastEventId = ''): Buffer {
+  const id = lastEventId === '' ? '' : `id: ${lastEventId}\n`;
+  return Buffer.from(`retry: ${delayMs}\n${id}\n`);
+}
+
 /** A TLS handshake takes over 1 ms of the main thread, so streams that end together return about 10 ms apart. */
-export function spreadRetry(streamCount: number, random: Pick<Random, 'uint32'>): Buffer {
-  return Buffer.from(`retry: ${1000 + (random.uint32() % Math.min(1 + 10 * streamCount, MAX_SPREAD_MS))}\n\n`);
+export function spreadRetry(streamCount: number, random: Pick<Random, 'uint32'>, lastEventId = ''): Buffer {
+  return retryBlock(1000 + (random.uint32() % Math.min(1 + 10 * streamCount, MAX_SPREAD_MS)), lastEventId);
 }
 
 /** Whether an EventSource reconnects to a node that cannot check its rights, because that node has no leader. */

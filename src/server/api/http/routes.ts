@@ -234,7 +234,8 @@ export class Routes<Calls extends DataCalls> {
     }
     if (admission.isAudited) target.audited = auditedCall(checks.template, request, identity);
     if (refusal === null) return target;
-    if (resumesInOutage(request, checks.series, refusal)) writeFailedStream(target, refusal as CairnError);
+    if (resumesInOutage(request, checks.series, refusal))
+      writeFailedStream(target, refusal as CairnError, request.getHeader('last-event-id'));
     else writeProblem(target, refusal);
     return null;
   }

@@ -13,7 +13,7 @@ import { RESERVED_PART_BYTES, type Watch, type WatchEvent } from '../../../datab
 import { NO_BYTES } from '../binary/requests.js';
 import { WatchStream } from '../binary/watch-stream.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
-import { spreadRetry } from '../http/failover.js';
+import { retryBlock, spreadRetry } from '../http/failover.js';
 import type { Query } from '../http/request/query.js';
 import { readWatchQuery } from '../http/request/watch-query.js';
 import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/response/answer.js';
@@ -26,7 +26,8 @@ import type { Operation } from './operation.js';
 /** Without a charset, some libraries decode any text as Latin-1. */
 const EVENT_STREAM = 'text/event-stream; charset=utf-8';
 /** A browser reconnects after this time. */
-const RETRY = Buffer.from('retry: 1000\n\n');
+const RETRY_MS = 1000;
+const RETRY = retryBlock(RETRY_MS);
 const STATE_BYTES = 128 << 10;
 const STATE_ITEMS = 1000;
 
@@ -121,13 +122,14 @@ function progressBytes(revision: number): Uint8Array {
 }
 
 function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
-  const options = readWatchQuery(query, request.getQuery(), request.getHeader('last-event-id'), target.context);
+  const lastEventId = request.getHeader('last-event-id');
+  const options = readWatchQuery(query, request.getQuery(), lastEventId, target.context);
   for (const range of options.ranges) target.details.noteRange(range);
   answerLater(target, async (exchange) => {
     if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '', 'stream');
     const watch = await exchange.service.openWatch(options);
     try {
-      if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly).run();
+      if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly, lastEventId).run();
     } finally {
       watch.close();
     }
@@ -139,13 +141,15 @@ class EventStream {
   readonly #exchange: Exchange;
   readonly #watch: Watch;
   readonly #keysOnly: boolean;
+  readonly #lastEventId: string;
   readonly #stream: BodyStream;
   readonly #roundsAtStart: number;
 
-  constructor(exchange: Exchange, watch: Watch, keysOnly: boolean) {
+  constructor(exchange: Exchange, watch: Watch, keysOnly: boolean, lastEventId: string) {
     this.#exchange = exchange;
     this.#watch = watch;
     this.#keysOnly = keysOnly;
+    this.#lastEventId = lastEventId;
     this.#roundsAtStart = exchange.context.cutOff.rounds;
     this.#stream = new BodyStream(exchange, {
       begin: () => this.#begin(),
@@ -260,12 +264,12 @@ class EventStream {
   #send(bytes: Uint8Array): Promise<void> {
     if (this.#stream.hasBegun || bytes.length <= SMALL_MESSAGE_BYTES) return this.#stream.send(this.#framed(bytes));
     // Other watches share these bytes, so they are not copied.
-    return this.#stream.send(RETRY).then(() => this.#stream.send(bytes));
+    return this.#stream.send(retryBlock(RETRY_MS, this.#lastEventId)).then(() => this.#stream.send(bytes));
   }
 
   /** The stream begins with `retry`. */
   #framed(bytes: Uint8Array): Uint8Array {
-    return this.#stream.hasBegun ? bytes : Buffer.concat([RETRY, bytes]);
+    return this.#stream.hasBegun ? bytes : Buffer.concat([retryBlock(RETRY_MS, this.#lastEventId), bytes]);
   }
 
   /** Reports progress while nothing changes. A client that does not read gets no report. */

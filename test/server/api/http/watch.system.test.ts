@@ -139,6 +139,17 @@ test('since is a revision or a time; Last-Event-ID counts more than since and in
   assert.deepEqual(await keysSince('initial=true', 1, lastEvent), ['g:3']);
 });
 
+test('a resumed stream repeats its id before its first blank line', async (t) => {
+  for (const value of ['small', 'x'.repeat(200_000)]) {
+    const { revision } = await node.client(t).put('resumed', 0);
+    await node.client(t).put('resumed', value);
+    const reader = await EventReader.open(t, port, 'key=resumed', { 'Last-Event-ID': String(revision) });
+    let text = '';
+    for await (const chunk of reader.response) if ((text += String(chunk)).includes('\n\n')) break;
+    assert.equal(text.slice(0, text.indexOf('\n\n')), `retry: 1000\nid: ${revision}`);
+  }
+});
+
 test('a request that contradicts itself or asks for the future is 400', async (t) => {
   const { revision } = await node.client(t).put('h', 1);
   for (const [query, detail] of [

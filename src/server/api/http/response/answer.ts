@@ -223,12 +223,12 @@ export function writeProblem(target: AnswerTarget, error: unknown, members = '')
 }
 
 /** Sends an event stream that has only an `error` event. A browser reconnects after that, but not after a 503. */
-export function writeFailedStream(target: AnswerTarget, error: CairnError): void {
+export function writeFailedStream(target: AnswerTarget, error: CairnError, lastEventId: string): void {
   const { context, requestId } = target;
   // On the same connection, the browser would return to the same node.
   target.isLast = true;
   const event = `event: error\ndata: ${JSON.stringify({ ...problemObject(error), requestId })}\n\n`;
-  const body = spreadRetry(Infinity, context.random).toString() + event;
+  const body = spreadRetry(Infinity, context.random, lastEventId).toString() + event;
   writeAnswer(target, 200, `text/event-stream; charset=utf-8${context.dataHeaders(-1)}`, body);
 }
 
