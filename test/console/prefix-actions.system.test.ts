@@ -105,6 +105,17 @@ test('an import counts the written keys of a batch in which one key is rejected'
   await cluster.call('n1', 'DELETE', '/api/v1/schemas/typed:');
 });
 
+test('an expired line of an import deletes only what an earlier line wrote', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster } = await openSharedConsole(t, { view: '#/data' });
+  await putMany(cluster, 'live', 1);
+  await page.getByRole('button', { name: 'Import keys' }).click();
+  const expired = ['a', 'live0'].map((key) => `{"key":"${key}","value":2,"expiresAt":"2020-01-01T00:00:00Z"}\n`);
+  await choose(page, `{"key":"a","value":1}\n${expired.join('')}`);
+  await page.getByRole('button', { name: 'Import 1 key' }).click();
+  await page.getByText('Imported 1 key').waitFor();
+  assert.equal(await contents(cluster), '{"key":"live0","value":0}\n{"done":true,"count":1}\n');
+});
+
 test('an import leaves locks alone, and names them', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected } = await openSharedConsole(t, { view: '#/data' });
   expected.push(/ 404 /);

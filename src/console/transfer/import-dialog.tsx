@@ -44,7 +44,7 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
     setProgress({ written: 0, isRunning: true });
     const writer = new ImportWriter((written) => setProgress({ written, isRunning: true }), closed.signal);
     try {
-      await writer.write(file, { prefix, isPrepended });
+      await writer.write(file, { prefix, isPrepended }, plan.expiringKeys);
       showToast(`Imported ${count(writer.written, 'key')}`);
     } catch (error) {
       if (!closed.signal.aborted) throw error;

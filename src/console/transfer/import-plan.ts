@@ -26,6 +26,8 @@ export interface ImportPlan {
   readonly outside: number;
   /** Left out, as their expiry has passed. */
   readonly expired: number;
+  /** The keys of the lines with an expiry time. If such a line has expired, it deletes what an earlier line wrote. */
+  readonly expiringKeys: ReadonlySet<string>;
   /** Left out, as they are the state or the leases of the etcd keyspace. */
   readonly reserved: number;
   /** Left out, as they belong to locks or elections. */
@@ -58,10 +60,12 @@ export async function planImport(
   const first: ImportPlan['first'][number][] = [];
   const firstLocks: string[] = [];
   const firstDoubtful: string[] = [];
+  const expiringKeys = new Set<string>();
   for await (const found of fileEntries(fileText(file, onRead))) {
     signal.throwIfAborted();
     const entry = withTargetKey(found, destination);
     const verdict = await locks.verdictOf(found, entry);
+    if (entry !== null && entry.expiresAtMs !== null) expiringKeys.add(entry.key);
     if (entry === null) plan.outside++;
     else if (verdict === 'lock') {
       if (plan.locks++ < SHOWN_LOCKS) firstLocks.push(entry.key);
@@ -73,7 +77,7 @@ export async function planImport(
       if (plan.keys++ < SHOWN_KEYS) first.push({ key: entry.key, preview: previewOf(entry) });
     }
   }
-  return { ...plan, first, firstLocks, firstDoubtful };
+  return { ...plan, first, firstLocks, firstDoubtful, expiringKeys };
 }
 
 /** The entry with the key that is written; null if it is left out. Throws a FileError. */

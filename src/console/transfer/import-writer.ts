@@ -1,7 +1,7 @@
 import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { clusterNow } from '../api/cluster-time.js';
-import { idempotencyHeader, writeKey } from '../api/keys.js';
-import { ApiError, requestJson } from '../api/request.js';
+import { idempotencyHeader, keyPath, writeKey } from '../api/keys.js';
+import { ApiError, request, requestJson } from '../api/request.js';
 import type { Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { fileText } from './file-text.js';
@@ -28,6 +28,8 @@ export class ImportWriter {
   written = 0;
   readonly #onWritten: (written: number) => void;
   readonly #signal: AbortSignal;
+  /** The expiring keys of the plan that this import has written. */
+  readonly #writtenKeys = new Set<string>();
 
   /** After `signal` no further request is sent. */
   constructor(onWritten: (written: number) => void, signal: AbortSignal) {
@@ -36,7 +38,7 @@ export class ImportWriter {
   }
 
   /** Ends at the first chunk with a key that the node refuses. The error names its line. */
-  async write(file: Blob, destination: Destination): Promise<void> {
+  async write(file: Blob, destination: Destination, expiringKeys: ReadonlySet<string>): Promise<void> {
     const chunk = new Map<string, Entry>();
     const locks = new ConsoleLocks();
     let length = 0;
@@ -55,6 +57,7 @@ export class ImportWriter {
         length = 0;
       }
       chunk.set(entry.key, entry);
+      if (expiringKeys.has(entry.key) && !isExpiredEntry(entry, clusterNow())) this.#writtenKeys.add(entry.key);
       length += entry.key.length + entry.value.length;
     }
     await this.#writeChunk([...chunk.values()]);
@@ -102,11 +105,14 @@ export class ImportWriter {
   async #put(entry: Entry): Promise<void> {
     const { key, value, contentType, expiresAtMs } = entry;
     const nowMs = clusterNow();
-    if (isExpiredEntry(entry, nowMs)) return;
+    const isExpired = isExpiredEntry(entry, nowMs);
+    if (isExpired && !this.#writtenKeys.has(key)) return;
     const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
     const body = typeof value === 'string' ? value : new Blob([value]);
     try {
       await this.#withRetries(async (idempotencyKey) => {
+        if (isExpired)
+          return void (await request('DELETE', keyPath(key), { headers: idempotencyHeader(idempotencyKey) }));
         await writeKey(key, body, { contentType, ttlSeconds, idempotencyKey });
         this.#count(1);
       });

@@ -15,10 +15,14 @@ const COLON = 0x3a;
 export const BACKSLASH = 0x5c;
 const CLOSE_BRACKET = 0x5d;
 const CLOSE_BRACE = 0x7d;
+/** The record separator of JSON text sequences (RFC 7464), and the end-of-file mark of DOS. */
+const SEPARATORS = [0x1e, 0x1a];
 
 /** Fits the largest value that a node accepts, 16 MiB, in base64 and with its key. */
 export const MAX_JSON_PIECE_BYTES = 24 << 20;
 export const CUT_OFF = 'it may have been cut off';
+/** A crash or an incomplete download leaves zero bytes where a file had data. */
+export const DAMAGED = 'The file is damaged and may lack keys. Use an intact copy, or remove these bytes';
 
 /** The text of one value, which is not validated yet. */
 export interface Piece<Bytes = Uint8Array> {
@@ -35,6 +39,8 @@ export interface Piece<Bytes = Uint8Array> {
 export abstract class JsonSplitter<Bytes extends Uint8Array> {
   /** A line ends with \n, \r\n or \r. */
   line = 1;
+  /** Control characters before this line are no error, because the caller skips those lines. */
+  firstCheckedLine = 1;
   readonly #chunks: AsyncIterator<Bytes>;
   #chunk: Bytes;
   #at = 0;
@@ -60,15 +66,13 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   /** The error for a piece above MAX_JSON_PIECE_BYTES. A missing bracket can make a value endless. */
   protected abstract tooLong(piece: Piece<Bytes>): unknown;
 
-  /** Handles a control character between values. The character is skipped if this method returns. */
-  protected onControlCharacter(byte: number): void {
-    throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}`);
-  }
-
-  /** Skips white space. Returns the next byte, which stays unread, or END. */
+  /** Skips white space. Returns the next byte, which stays unread, or END. Throws at a control character. */
   async peek(): Promise<number> {
     do {
-      if (this.#skipSpace()) return this.#chunk[this.#at]!;
+      if (!this.#skipSpace()) continue;
+      const byte = this.#chunk[this.#at]!;
+      if (byte > SPACE) return byte;
+      throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}. ${DAMAGED}`);
     } while (await this.#refill());
     return END;
   }
@@ -183,11 +187,15 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   #skipSpace(): boolean {
     for (const chunk = this.#chunk; this.#at < chunk.length; this.#at++) {
       const byte = chunk[this.#at]!;
-      if (byte > SPACE) return true;
-      if (byte !== SPACE && byte !== TAB && !isLineEnd(byte)) this.onControlCharacter(byte);
+      if (byte > SPACE || !this.#isSkipped(byte)) return true;
       this.#countLineEnd(this.#at);
     }
     return false;
+  }
+
+  #isSkipped(byte: number): boolean {
+    if (byte === SPACE || byte === TAB || isLineEnd(byte)) return true;
+    return SEPARATORS.includes(byte) || this.line < this.firstCheckedLine;
   }
 
   /** Skips a number, a literal or an invalid word. */

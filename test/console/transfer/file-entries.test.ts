@@ -123,6 +123,7 @@ test('a plan leaves out what has expired or lacks the prefix, unless the prefix 
     keys: 1,
     outside: 1,
     expired: 1,
+    expiringKeys: new Set(['p/c']),
     reserved: 0,
     locks: 0,
     firstLocks: [],

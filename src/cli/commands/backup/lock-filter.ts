@@ -55,7 +55,7 @@ export class LockFilter {
   /** The keys that are locks now. Takes at most KEYS_PER_READ keys, whose names must be those of locks. */
   async heldAmong(keys: readonly Buffer[]): Promise<Buffer[]> {
     const clientKeys = keys.filter((key) => !isEtcdName(key));
-    const entries = clientKeys.length === 0 ? [] : await this.#entriesOf(clientKeys);
+    const entries = clientKeys.length === 0 ? [] : await entriesOf(this.#client, clientKeys);
     const held = clientKeys.filter((key, i) => isClientLock(key.toString('latin1'), entries[i]?.bytes));
     return [...held, ...(await this.#etcdLocksAt(keys.filter(isEtcdName), 0))];
   }
@@ -84,13 +84,6 @@ export class LockFilter {
     }
   }
 
-  async #entriesOf(keys: readonly Buffer[]): Promise<(RawEntry | null)[]> {
-    return this.#client.getManyRaw(keys).catch((error: unknown) => {
-      if (!(error instanceof ClientError) || error.code !== 'too_large') throw error;
-      return Promise.all(keys.map((key) => this.#client.getRaw(key)));
-    });
-  }
-
   /** The revision 0 means now. */
   async #etcdLocksAt(keys: readonly Buffer[], revision: number): Promise<Buffer[]> {
     if (keys.length === 0 || (await (this.#keyspaceState ??= keyspaceState(this.#client))) !== 'open') return [];
@@ -100,6 +93,14 @@ export class LockFilter {
       isEtcdLock(key.toString('latin1'), responses[i]!.responseRange!.kvs[0]?.lease ?? NO_LEASE),
     );
   }
+}
+
+/** Reads the keys in one request, or one by one if their values are too large for that. */
+export async function entriesOf(client: CairnClient, keys: readonly Buffer[]): Promise<(RawEntry | null)[]> {
+  return client.getManyRaw(keys).catch((error: unknown) => {
+    if (!(error instanceof ClientError) || error.code !== 'too_large') throw error;
+    return Promise.all(keys.map((key) => client.getRaw(key)));
+  });
 }
 
 export async function readLeases(client: CairnClient, at?: number): Promise<Leases> {

@@ -77,7 +77,6 @@ function runPlainBatch(terminal: Terminal, file: string, options: Options): Prom
     file,
     read: (isAhead) => oneByOne(readOperations(file, terminal, isWholeExport && !isAhead)),
     positionOf: ({ number }) => `line ${number}`,
-    skipsExpired: false,
     skipsLocks: false,
     startProgress: () => startProgress(terminal, 'line', 0),
     importCommand: isWholeExport ? 'cairn import' : 'cairn import --partial',
@@ -146,7 +145,9 @@ async function* splitAtReturns(lines: AsyncIterable<Buffer>): AsyncGenerator<Buf
   }
 }
 
+/** Zero bytes are not blank, because a crash leaves them where a file had data. */
 function isBlank(line: Buffer): boolean {
+  if (line[0] !== OPENING_BRACE && line.includes(0)) return false;
   return line.every((byte) => byte <= SPACE) || (line[0] !== OPENING_BRACE && line.toString().trim() === '');
 }
 

@@ -8,6 +8,8 @@ import type { BatchOperation } from '../../../client/index.js';
 
 /** An operation of an input, with the number and the length of its line. */
 export interface Line {
+  /** An import skips this line (import/expired-items.ts). */
+  readonly isExpired?: true;
   readonly number: number;
   readonly operation: BatchOperation;
   readonly bytes: number;

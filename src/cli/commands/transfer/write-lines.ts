@@ -14,7 +14,6 @@ import { isTyped } from '../../input/input.js';
 import { enableForImport, reservedKindOf } from '../etcd/keyspace-import.js';
 import { ImportLocks } from './import/import-locks.js';
 import { keyBytesOf, OperationSender, type Line } from './operation-sender.js';
-import { PlainLine } from './plain-line.js';
 import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
 
@@ -29,10 +28,10 @@ export interface LineInput {
   readonly file: string;
   /** `isAhead` is true for a first pass that only checks the rights. */
   read(isAhead: boolean): AsyncIterable<readonly Line[]>;
+  /** Checks the lines against the cluster before they are written. */
+  readonly guard?: (client: CairnClient, pages: AsyncIterable<readonly Line[]>) => AsyncIterable<readonly Line[]>;
   /** What messages call a line. */
   positionOf(this: void, line: Line): string;
-  /** Whether expired lines are skipped. Otherwise an expired line leaves its key absent. */
-  readonly skipsExpired: boolean;
   /** Whether the keys of locks and elections are left alone. */
   readonly skipsLocks: boolean;
   /** The progress is told the number of each line. */
@@ -69,7 +68,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
         if (reserved !== null) {
           if (reserved === 'state') await (enabling ??= enableForImport(terminal, client));
           sender.skip(line);
-        } else if (input.skipsExpired && isExpiredLine(line)) {
+        } else if (line.isExpired === true) {
           expired++;
           sender.skip(line);
         } else {
@@ -81,7 +80,8 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
       }
     };
     try {
-      for await (const lines of locks?.without(input.read(false), options.batchSize) ?? input.read(false)) {
+      const pages = input.guard?.(client, input.read(false)) ?? input.read(false);
+      for await (const lines of locks?.without(pages, options.batchSize) ?? pages) {
         await add(lines);
         if (sender.isStopped) break;
       }
@@ -134,8 +134,7 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
     for await (const lines of input.skipsLocks ? new ImportLocks(null).without(pages) : pages) {
       for (const line of lines) {
         const key = keyBytesOf(line.operation);
-        if (covers(writable, key) || (input.skipsExpired && isExpiredLine(line)) || reservedKindOf(line) !== null)
-          continue;
+        if (covers(writable, key) || line.isExpired === true || reservedKindOf(line) !== null) continue;
         throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.positionOf(line)}`);
       }
     }
@@ -143,10 +142,4 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
     // The lines before a wrong one are written, and it is reported then.
     if (exitCodeOf(error) !== EXIT_CODES.usage) throw error;
   }
-}
-
-export function isExpiredLine(line: Line): boolean {
-  if (line instanceof PlainLine) return false;
-  const { operation } = line;
-  return 'put' in operation && operation.expiresAt !== undefined && operation.expiresAt.getTime() <= Date.now();
 }

@@ -14,7 +14,7 @@ const SCOPES = ['namespace', 'partition'];
 export const CONSUL_MEMBERS: ReadonlySet<string> = new Set(['key', 'flags', 'value', ...SCOPES]);
 
 export async function* readConsul(source: Source): AsyncGenerator<Item> {
-  const json = new JsonStream(source);
+  const json = new JsonStream(source.chunks);
   do yield* foreignItems(json, source, readEntry);
   while ((await json.peek()) !== END);
 }

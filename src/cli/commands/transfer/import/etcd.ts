@@ -17,7 +17,7 @@ const NO_BYTES = Buffer.alloc(0);
  * of its range.
  */
 export async function* readEtcdDump(source: Source, options: ReadOptions): AsyncGenerator<Item> {
-  const json = new JsonStream(source);
+  const json = new JsonStream(source.chunks);
   let hasMore;
   do {
     hasMore = false;

@@ -13,11 +13,13 @@ import { wholeNumber } from '../../../input/numbers.js';
 import { jsonObject, keyMembers, say, valueMembers, warn, write, type Terminal } from '../../../terminal/output.js';
 import { reservedKindOf } from '../../etcd/keyspace-import.js';
 import { keyBytesOf } from '../operation-sender.js';
-import { isExpiredLine, writeLines, type WriteOptions } from '../write-lines.js';
+import { writeLines, type WriteOptions } from '../write-lines.js';
 import { positionText, type Item } from './format.js';
 import { FORMATS } from './formats.js';
 import { ImportLocks } from './import-locks.js';
 import { importProgress } from './import-progress.js';
+import { KeyTemplate } from './key-template.js';
+import { untilReplacement } from './numbered-keys.js';
 import { FORMAT_OPTIONS, readItems, type ItemOptions } from './read-items.js';
 
 type ImportOptions = WriteOptions & ItemOptions & { readonly dryRun?: true };
@@ -47,8 +49,8 @@ export function defineImport(command: Command, terminal: Terminal): void {
     .addOption(
       new Option(
         '--duplicates <rule>',
-        'what to do if a key appears twice in the file (default: "last" keeps the last value; ' +
-          'with --key the default is "error")',
+        'what to do if a key appears twice in the file, or if a key with {#row} exists with another value ' +
+          '(default: "last" keeps the last value; with --key the default is "error")',
       ).choices(['error', 'last']),
     )
     .addOption(
@@ -99,7 +101,7 @@ export function defineImport(command: Command, terminal: Terminal): void {
       wholeNumber(1),
       1,
     )
-    .option('--partial', 'accept an incomplete export file');
+    .option('--partial', 'accept an incomplete export file, or the output of `cairn range`');
   addSenderOptions(command)
     .addHelpText(
       'after',
@@ -116,7 +118,7 @@ The items of an export keep their values, and --key only gives them new keys.
 Without --key, a table has the columns key and value, or comes from \`cairn export --format csv\`.
 
 Expired items, locks and elections are skipped. A key that exists gets the value of the file, and other keys stay.
-You can run an import again: it writes the same values.
+You can run an import again: it writes the same values. With {#row}, a key that exists with another value is an error.
 
 Examples:
   cairn import all.ndjson.gz
@@ -145,11 +147,13 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
   sayIfTyped(terminal, file, 'one JSON object per line');
   const progress = await importProgress(terminal, file);
   if (options.dryRun === true) return dryRun(terminal, readItems(terminal, file, options, { progress }), progress);
+  const template = options.key === undefined ? null : new KeyTemplate(options.key);
+  const isGuarded = template?.hasRowNumber === true && options.duplicates !== 'last';
   return writeLines(terminal, options, {
     file,
     read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
     positionOf: positionText,
-    skipsExpired: true,
+    ...(isGuarded && { guard: (client, pages) => untilReplacement(terminal, client, template.prefix, pages) }),
     skipsLocks: true,
     startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),
@@ -184,8 +188,8 @@ async function dryRun(terminal: Terminal, pages: AsyncIterable<readonly Item[]>,
       for (const item of items) {
         if (reservedKindOf(item) !== null) continue;
         checkKey(item);
-        if (!isExpiredLine(item)) largestBytes = Math.max(largestBytes, checkValue(item));
-        if (isExpiredLine(item)) expired++;
+        if (item.isExpired !== true) largestBytes = Math.max(largestBytes, checkValue(item));
+        if (item.isExpired === true) expired++;
         else if (++count <= SHOWN_KEYS) shown.push(`${lineOf(item)}\n`);
         progress.update(item.number);
       }

@@ -14,7 +14,7 @@ import type { Item } from './format.js';
 /** The keys of all locks and leases begin in one of these ways. */
 const KEY_STARTS = ['lock:{', 'lock-queue:{', 'leases{etcd}', '{etcd}'].map((text) => Buffer.from(text));
 
-/** The limits of a group of items whose locks are read at the same time. */
+/** The limits of a group of items whose keys are read at the same time. */
 const MAX_GROUP_ITEMS = 500;
 const MAX_GROUP_BYTES = 1 << 20;
 /** An import bisects this many forbidden reads down to single keys. */
@@ -45,7 +45,7 @@ export class ImportLocks {
 
   /** A possible lock waits for more items, but for no more than the `batchSize` that its write waits for. */
   async *without(pages: AsyncIterable<readonly Item[]>, batchSize = 1): AsyncGenerator<readonly Item[]> {
-    for await (const items of batchSize > 1 ? grouped(pages, Math.min(batchSize, MAX_GROUP_ITEMS)) : pages) {
+    for await (const items of batchSize > 1 ? grouped(pages, mayConcernLocks, batchSize) : pages) {
       const candidates = items.filter(mayConcernLocks);
       if (candidates.length === 0) {
         yield items;
@@ -82,13 +82,18 @@ export class ImportLocks {
   }
 }
 
-/** Arrays and tables yield single items. Without groups, each possible lock would take a round trip of its own. */
-async function* grouped(pages: AsyncIterable<readonly Item[]>, maxItems: number): AsyncGenerator<readonly Item[]> {
+/** Arrays and tables yield single items. Without groups, each item that needs a read would take a round trip. */
+export async function* grouped(
+  pages: AsyncIterable<readonly Item[]>,
+  needsRead: (item: Item) => boolean,
+  batchSize = MAX_GROUP_ITEMS,
+): AsyncGenerator<readonly Item[]> {
+  const maxItems = Math.min(batchSize, MAX_GROUP_ITEMS);
   const group: Item[] = [];
   let bytes = 0;
   try {
     for await (const items of pages) {
-      if (group.length === 0 && !items.some(mayConcernLocks)) {
+      if (group.length === 0 && !items.some(needsRead)) {
         yield items;
         continue;
       }
@@ -160,7 +165,7 @@ class ClusterLocks {
 }
 
 /** An import needs only the right to write. */
-function nullIfForbidden(error: unknown): null {
+export function nullIfForbidden(error: unknown): null {
   if (error instanceof AuthError && error.code === 'forbidden') return null;
   throw error;
 }

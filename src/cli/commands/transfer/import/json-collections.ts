@@ -10,7 +10,7 @@ import { checked, inPiece, JsonStream, mistakeIn } from './json-stream.js';
 import { listsAt, recordIn } from './record-lists.js';
 
 export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {
-  const json = new JsonStream(source);
+  const json = new JsonStream(source.chunks);
   const parse = itemParser(source, options);
   for await (const innerPath of listsAt(json, options.records ?? '')) {
     let count = 0;
@@ -35,7 +35,7 @@ export async function* readArray(source: Source, options: ReadOptions): AsyncGen
 }
 
 export async function* readObject(source: Source, { format }: ReadOptions): AsyncGenerator<Item> {
-  const json = new JsonStream(source);
+  const json = new JsonStream(source.chunks);
   for (;;) {
     for await (const { name, number, ordinal } of json.members()) {
       const piece = await json.piece(ordinal);

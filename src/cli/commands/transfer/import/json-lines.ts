@@ -17,13 +17,14 @@ const EXPORTED = /,"revision":\d+(?:,"expiresAt":"[^"]*")?\}\s*$/;
 const EXPORTED_BYTES = 100;
 
 export async function* readJsonLines(source: Source, options: ReadOptions): AsyncGenerator<Item | Item[]> {
-  const json = new JsonStream(source);
+  const json = new JsonStream(source.chunks);
   const parse = itemParser(source, options);
   const exports = new ExportCheck();
   // A resumed import must give each record the same number, so it has to count the earlier records.
   const isNumbered = options.key !== undefined && new KeyTemplate(options.key).hasRowNumber;
   const firstParsedLine = isNumbered ? 1 : options.fromLine;
   // These lines are not parsed, so a mistake in them does not matter.
+  json.firstCheckedLine = firstParsedLine;
   while ((await json.peek()) !== END && json.line < firstParsedLine) {
     const line = await json.restOfLine();
     if (isBlank(line)) exports.isEmpty = false;
@@ -45,7 +46,7 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
       yield itemOf(piece, parsed);
     }
   }
-  if (options.partial !== true) exports.finish(options.key === undefined ? null : source.warn);
+  if (options.partial !== true) exports.finish();
 }
 
 /**
@@ -140,13 +141,13 @@ class ExportCheck {
     this.#reset();
   }
 
-  /** With `warn`, the closing line may be missing, as it is in the output of `cairn range`. */
-  finish(warn: Source['warn'] | null): void {
-    const expected = 'the last line is not {"done":true,...}';
-    if (this.#needsEnd && warn === null)
-      throw new UsageError(`${expected}: the export was cut off. --partial accepts a part of an export`);
-    if (this.#needsEnd)
-      warn?.('end', `${expected}: if the input is an export, it was cut off. --partial silences this warning`);
+  finish(): void {
+    if (this.#needsEnd) {
+      throw new UsageError(
+        'the last line is not {"done":true,...}: the export was cut off. ' +
+          '--partial accepts a part of an export, and the output of `cairn range`',
+      );
+    }
     // An export that fails at once leaves nothing in its pipe.
     if (this.isEmpty) {
       throw new UsageError(

@@ -13,30 +13,11 @@ import {
   type Piece as PieceOf,
 } from '../../../../encoding/import/json-splitter.js';
 import { UsageError } from '../../../exit-code.js';
-import { positionText, type Source } from './format.js';
+import { positionText } from './format.js';
 
 export type Piece = PieceOf<Buffer>;
 
-/** The record separator of JSON text sequences (RFC 7464), and the end-of-file mark of DOS. */
-const SEPARATORS = [0x1e, 0x1a];
-
 export class JsonStream extends JsonSplitter<Buffer> {
-  /** Null after the first warning. */
-  #warn: Source['warn'] | null;
-
-  constructor({ chunks, warn }: Pick<Source, 'chunks' | 'warn'>) {
-    super(chunks);
-    this.#warn = warn;
-  }
-
-  /** A crash or an incomplete download leaves zero bytes where a file had data. */
-  protected override onControlCharacter(byte: number): void {
-    if (this.#warn === null || SEPARATORS.includes(byte)) return;
-    const found = byte === 0 ? 'zero bytes' : `the control character 0x${byte.toString(16)}`;
-    this.#warn('control', `line ${this.line}: skipping ${found} between values. The file may be damaged and lack keys`);
-    this.#warn = null;
-  }
-
   protected concat(parts: readonly Buffer[]): Buffer {
     return Buffer.concat(parts);
   }

@@ -49,6 +49,11 @@ export class KeyTemplate {
     this.#texts = texts;
   }
 
+  /** All keys begin with this text. */
+  get prefix(): string {
+    return this.#texts[0]!;
+  }
+
   get hasRowNumber(): boolean {
     return this.members.some(({ name }) => name === ROW_NUMBER);
   }

@@ -8,6 +8,7 @@ import { UsageError } from '../../../exit-code.js';
 import { sourceName, unpacked } from '../../../input/input.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { keyCell, say, warn, type Terminal } from '../../../terminal/output.js';
+import { ExpiredItems } from './expired-items.js';
 import { extendedJsonStep } from './extended-json.js';
 import { positionText, type Format, type Item, type ReadOptions, type Source } from './format.js';
 import { FORMATS, type FormatName } from './formats.js';
@@ -24,6 +25,8 @@ export interface ItemOptions extends ReadOptions {
 export interface Reading {
   /** Suppresses messages and warnings, because the file will be read again. */
   readonly isQuiet?: boolean;
+  /** Yields expired items as the file has them (expired-items.ts). */
+  readonly isVerbatim?: boolean;
   readonly progress?: ImportProgress;
 }
 
@@ -35,7 +38,7 @@ export async function* readItems(
   terminal: Terminal,
   file: string,
   options: ItemOptions,
-  { isQuiet = false, progress }: Reading = {},
+  { isQuiet = false, isVerbatim = false, progress }: Reading = {},
 ): AsyncGenerator<readonly Item[]> {
   const name = sourceName(file);
   const text = uncheckedUtf8Chunks(unpacked(file, terminal, progress?.onRead), name);
@@ -68,9 +71,13 @@ export async function* readItems(
     const { duplicates = options.key === undefined ? 'last' : 'error' } = options;
     const seen = duplicates === 'error' ? new SeenKeys() : null;
     const convert = extendedJsonStep(options, source);
+    const readAgain = (): AsyncIterable<readonly Item[]> =>
+      readItems(terminal, file, { ...options, fromLine: 1 }, { isQuiet: true, isVerbatim: true });
+    const expired = isVerbatim ? null : new ExpiredItems(isFile ? readAgain : null, options.fromLine, seen === null);
     for await (const read of format.read(source, options)) {
       const wanted = (Array.isArray(read) ? read : [read]).filter(({ number }) => number >= options.fromLine);
-      const items = convert === null ? wanted : wanted.map(convert);
+      const converted = convert === null ? wanted : wanted.map(convert);
+      const items = expired === null ? converted : await expired.resolve(converted);
       if (seen === null) yield items;
       else yield* untilDuplicate(seen, items, source);
     }

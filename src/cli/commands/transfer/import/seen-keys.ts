@@ -25,8 +25,17 @@ export class SeenKeys {
     return this.#room === 0;
   }
 
+  has(key: Uint8Array): boolean {
+    return this.#find(key, 0) !== null;
+  }
+
   /** Returns the line that had the key before, or null. */
   add(key: Uint8Array, line: number): number | null {
+    return this.#find(key, this.isFull ? 0 : line);
+  }
+
+  /** A missing key is added with `newLine`, unless that is 0. */
+  #find(key: Uint8Array, newLine: number): number | null {
     const slots = this.#slots;
     const first = xxHash32(key, 0, key.length) >>> 0;
     const second = crc32c(key) >>> 0;
@@ -35,8 +44,8 @@ export class SeenKeys {
       const at = slot * SLOT_WORDS;
       if (slots[at] === first && slots[at + 1] === second) return slots[at + 2]!;
     }
-    if (this.isFull) return null;
-    slots.set([first, second, line], slot * SLOT_WORDS);
+    if (newLine === 0) return null;
+    slots.set([first, second, newLine], slot * SLOT_WORDS);
     this.#room--;
     return null;
   }

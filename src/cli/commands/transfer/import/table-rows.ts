@@ -25,6 +25,8 @@ export interface RowReader {
   readonly typed: readonly number[];
   /** The columns that are not stored. */
   readonly unused: readonly number[];
+  /** The typed columns that `--key` names. */
+  readonly inKey?: readonly number[];
   /** Finds the mistakes that need no types, before anything is written. */
   readonly check: FromRow<unknown>;
   /** `types`: of the columns that are kept. */
@@ -50,6 +52,7 @@ export function recordReader(names: Cells, paths: readonly Path[], template: Key
   return {
     typed: [...names.keys()],
     unused: [],
+    inKey: template.members.map(({ name }) => columnOf(names, name)),
     check: keyOf,
     with(types) {
       const jsonOf = objectJson(

@@ -22,6 +22,7 @@ import {
 import { textBeforeJson } from './json-members.js';
 import { hasApostrophe } from '../table/cells.js';
 import { columnPaths } from './column-paths.js';
+import { ONLY_ONCE, RowShapes } from './row-shapes.js';
 
 type Text = () => AsyncIterable<Buffer>;
 
@@ -32,7 +33,6 @@ interface DataRow extends Row {
 
 /** The options that set the type of columns. */
 const TYPE_FLAGS = ['text', 'json', 'number'] as const;
-const ONLY_ONCE = 'Further lines like it get no warning';
 
 export async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
   const template = options.key === undefined ? null : new KeyTemplate(options.key);
@@ -185,7 +185,7 @@ async function checkRows(
   const role = options.key === undefined ? 'value' : 'member';
   const columns = reader.typed.map((column) => ({
     column,
-    type: new ColumnType(names[column]!, numeric.includes(column) ? 'number' : role),
+    type: new ColumnType(names[column]!, numeric.includes(column) ? 'number' : role, options.decimal),
   }));
   if (titles.length > 0) {
     const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
@@ -194,17 +194,19 @@ async function checkRows(
       `the header is in line ${headerLine}. The rows above it are left out, beginning with ${first}`,
     );
   }
+  const shapes = new RowShapes(layout, source);
   for await (const rows of dataRows(text(), layout, source)) {
     for (const row of rows) {
       // Skipped lines also affect the column types, so that a resumed import gets the same types.
       for (const { column, type } of columns) type.see(row.cells[column] ?? '', row.line);
       if (row.line < options.fromLine) continue;
       warnOfQuotes(row, reader, source);
-      checkWidth(row, layout, source);
+      shapes.check(row);
       inRow(row, reader.check);
       for (const [column, toJson] of jsonColumns) inRow(row, (cells) => toJson(cells[column] ?? ''));
     }
   }
+  shapes.finish();
   const unused = reader.unused.map((column) => header[column]!).filter((name) => name !== '');
   if (unused.length > 0)
     source.warn(
@@ -220,7 +222,7 @@ async function checkRows(
       source.warn(`name ${column}`, `column ${column + 1} ${why}, and is called ${JSON.stringify(names[column])}`);
     }
     const typeOptions = {
-      decimal: options.decimal,
+      isInKey: reader.inKey?.includes(column) === true,
       suspectsComma: layout.delimiter === ';',
       warn: (message: string) => source.warn(message, message),
     };
@@ -284,23 +286,6 @@ function warnOfQuotes({ line, cells, hasStrayQuote }: Row, { typed }: RowReader,
       `line ${line}: the apostrophe in front of a cell is stored as part of the value, ` +
         `as this table is not from \`cairn export\`. ${ONLY_ONCE}`,
     );
-  }
-}
-
-function checkWidth({ line, cells }: Row, { header, delimiter }: Layout, { warn }: Source): void {
-  if (cells.length === header.length) return;
-  const counts = `line ${line}: expected ${header.length} cells, as in the header, found ${cells.length}`;
-  if (cells.slice(header.length).some((cell) => cell.trim() !== '')) {
-    const remedy =
-      `A cell with ${JSON.stringify(delimiter)} needs quotes; if the file uses another delimiter, ` +
-      'pass --delimiter';
-    throw new UsageError(`${counts}. ${remedy}`);
-  }
-  if (cells.length > header.length) {
-    const risk = `A ${JSON.stringify(delimiter)} outside of quotes may have moved text into the next column`;
-    warn('long', `${counts}. ${risk}. ${ONLY_ONCE}`);
-  } else if (cells.length <= header.findLastIndex((name) => name !== '')) {
-    warn('short', `${counts}. The missing cells are treated as empty. ${ONLY_ONCE}`);
   }
 }
 

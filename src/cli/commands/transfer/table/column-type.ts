@@ -15,7 +15,8 @@ type Notation = Decimal | 'plain';
 export type ToJson = (cell: string) => string;
 
 export interface TypeOptions {
-  readonly decimal?: Decimal | undefined;
+  /** The cells are part of the keys, in which 1.1 and 1.10 differ. */
+  readonly isInKey: boolean;
   /**
    * Semicolons are the delimiter where the comma is the decimal sign, and 1.234 is more than a
    * thousand.
@@ -34,6 +35,10 @@ export type ColumnRole = 'member' | 'value' | 'number';
 interface CellAt {
   readonly line: number;
   readonly cell: string;
+}
+
+interface Fraction extends CellAt {
+  readonly digits: number;
 }
 
 /** An exponent needs a sign or a fraction: 12E3 is more often the code of a part. */
@@ -88,6 +93,7 @@ function digitsOf(number: string): string {
 export class ColumnType {
   readonly #name: string;
   readonly #role: ColumnRole;
+  readonly #decimal: Decimal | undefined;
   #cells = 0;
   /** The cells that look like numbers, with or without formatting. */
   #numbers = 0;
@@ -102,9 +108,13 @@ export class ColumnType {
   readonly #misfits: Partial<Record<Notation, CellAt>> = {};
   /** The first cell that is a number with either decimal sign, but has a different value with each. */
   #ambiguous: CellAt | undefined;
+  #shortestFraction: Fraction | undefined;
+  /** The longest fraction that ends with a zero. */
+  #paddedFraction: Fraction | undefined;
 
-  constructor(name: string, role: ColumnRole) {
+  constructor(name: string, role: ColumnRole, decimal: Decimal | undefined) {
     this.#role = role;
+    this.#decimal = decimal;
     this.#name = JSON.stringify(name);
   }
 
@@ -136,10 +146,12 @@ export class ColumnType {
     const [, point, comma] = [read('plain'), read('point'), read('comma')];
     if (point !== null || comma !== null || (mayBeNumber && isFormattedNumber(cell))) this.#numbers++;
     if (point !== null && comma !== null && point !== comma) this.#ambiguous ??= { line, cell };
+    this.#seeFraction(this.#decimal === 'comma' ? comma : point, line, cell);
   }
 
   /** Call this after the last cell. Throws a UsageError if the notation of the numbers is ambiguous. */
-  decide({ decimal, suspectsComma, warn }: TypeOptions): ToJson {
+  decide({ isInKey, suspectsComma, warn }: TypeOptions): ToJson {
+    const decimal = this.#decimal;
     if (this.#missing === this.#cells && this.#role !== 'number') return asText;
     if (this.#role === 'value' && this.#isAllJson) return (cell) => cell.trim() || 'null';
     if (this.#role !== 'number' && (this.#isAllJson || this.#isAllBoolean)) {
@@ -159,6 +171,12 @@ export class ColumnType {
     const notation = decimal ?? 'plain';
     const misfit = this.#misfits[notation];
     if (misfit !== undefined) return this.#withMisfit(misfit, warn);
+    const numbering = this.#signOfNumbering();
+    if (numbering !== null && isInKey) {
+      warn(`${numbering}, so this part of the key stays text. --number ${this.#name} stores it as a number`);
+      return asText;
+    }
+    if (numbering !== null) warn(`${numbering}. It is stored as a number. --text ${this.#name} keeps its final zero`);
     if (this.#firstWord !== undefined) {
       warn(
         `${this.#positionOf(this.#firstWord)} has no digits. Such cells (${this.#missing} in this column) are stored ` +
@@ -170,6 +188,24 @@ export class ColumnType {
       warn(`${this.#positionOf(this.#firstMissing)} is a missing number (${count}), and is stored as null${remedy}`);
     }
     return (cell) => this.#number(cell.trim(), notation);
+  }
+
+  #seeFraction(number: string | null, line: number, cell: string): void {
+    if (number === null || !number.includes('.') || /e/i.test(number)) return;
+    const digits = number.length - number.indexOf('.') - 1;
+    if (digits < (this.#shortestFraction?.digits ?? Infinity)) this.#shortestFraction = { line, cell, digits };
+    if (number.endsWith('0') && digits > (this.#paddedFraction?.digits ?? 0))
+      this.#paddedFraction = { line, cell, digits };
+  }
+
+  /**
+   * Programs write amounts either with a fixed number of decimals, or without padding. A column that has both 1.9 and
+   * 1.10 may number sections or versions instead, where 1.10 is not 1.1. Returns null for other columns.
+   */
+  #signOfNumbering(): string | null {
+    const [shortest, padded] = [this.#shortestFraction, this.#paddedFraction];
+    if (this.#role === 'number' || padded === undefined || padded.digits === shortest!.digits) return null;
+    return `${this.#positionOf(padded)} may be an id or a version, as line ${shortest!.line} has "${shortest!.cell}"`;
   }
 
   #isMissing(cell: string): boolean {

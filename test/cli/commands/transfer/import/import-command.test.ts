@@ -202,7 +202,10 @@ test('--key gives the items of an export new keys, and keeps their values, types
     assert.doesNotMatch(err, /warning/);
     assert.match(err, /reading .* as an export/);
   }
-  assert.match((await dryRun(EXPORTED[0]!, '--key', 'id:{value.id}')).out, /^\{"key":"id:1.10","value":\{"id":1.10\},/);
+  assert.match(
+    (await dryRun(EXPORTED[0]!, '--key', 'id:{value.id}', '--partial')).out,
+    /^\{"key":"id:1.10","value":\{"id":1.10\},/,
+  );
   for (const [fromLine, count] of [
     [2, 1],
     [3, 0],
@@ -213,10 +216,12 @@ test('--key gives the items of an export new keys, and keeps their values, types
   }
 });
 
-test('with --key, a missing closing line is a warning, and a wrong count an error', async () => {
+test('with --key, an export needs its closing line and the right count', async () => {
   const cut = await dryRun(EXPORTED.join('\n'), '--key', 'v2:{key}');
-  assert.deepEqual([cut.code, cut.out], [0, RENAMED]);
-  assert.match(cut.err, /if the input is an export, it was cut off/);
+  assert.equal(cut.code, 2);
+  assert.match(cut.err, /the export was cut off\. --partial/);
+  const part = await dryRun(EXPORTED.join('\n'), '--key', 'v2:{key}', '--partial');
+  assert.deepEqual([part.code, part.out], [0, RENAMED]);
   const short = await dryRun(`${EXPORTED[0]}\n{"done":true,"count":2}`, '--key', 'v2:{key}');
   assert.equal(short.code, 2);
   assert.match(short.err, /should have 2 lines/);
@@ -267,4 +272,65 @@ test('the sed command in the error turns the output of a watch into the input of
   const { code, err } = await cairn(['batch'], execFileSync('sed', [script!], { input }).toString());
   assert.equal(code, 0, err);
   assert.match((await cairn(['range'])).out, /^\{"key":"a","value":\{"time":"noon"\},"revision":\d+\}\n$/);
+});
+
+const expiredLine = (key: string): string => `{"key":"${key}","value":2,"expiresAt":"2020-01-01T00:00:00Z"}\n`;
+
+test('an expired item deletes what an earlier item wrote, and leaves other keys alone', async (t) => {
+  const text = `{"key":"a","value":1}\n${expiredLine('live')}{"key":"b","value":1}\n${['a', 'b', 'live'].map(expiredLine).join('')}`;
+  const table = 'key,value,expiresAt\na,1,\nlive,2,2020-01-01T00:00:00Z\na,2,2020-01-01T00:00:00Z\n';
+  const file = path.join(temporaryDirectory(t), 'keys');
+  const { cairn, content } = await node(t);
+  await cairn(['put', 'live', '7']);
+  for (const input of [text, table]) {
+    writeFileSync(file, input);
+    for (const words of [[], [file]]) {
+      assert.equal((await cairn(['import', ...words], input)).code, 0);
+      assert.deepEqual(await content(), ['{"key":"live","value":7}']);
+    }
+  }
+});
+
+test('an expired item wins over an item before --from-line', async (t) => {
+  const text = `{"key":"a","value":1}\n${expiredLine('a')}${expiredLine('b')}`;
+  const file = path.join(temporaryDirectory(t), 'keys.ndjson');
+  writeFileSync(file, text);
+  assert.equal((await dryRun('', file, '--from-line', '2')).out, '{"delete":"a"}\n');
+  // The skipped keys of a pipe are unknown, as are those behind a mistake.
+  assert.equal((await dryRun(text, '--from-line', '2')).out, '{"delete":"a"}\n{"delete":"b"}\n');
+  writeFileSync(file, `{"k\n${text}`);
+  assert.equal((await dryRun('', file, '--from-line', '3')).out, '{"delete":"a"}\n{"delete":"b"}\n');
+});
+
+test('{#row} replaces no rows of another file, but an import may be repeated, resumed or extended', async (t) => {
+  const { cairn, content } = await node(t);
+  const table = (month: string, rows: number): string =>
+    `month,total\n${Array.from({ length: rows }, (_, i) => `${month},${i}\n`).join('')}`;
+  const words = ['import', '--key', 'sale:{#row}'];
+  assert.equal((await cairn(words, table('jan', 300))).code, 0);
+  assert.equal((await cairn([...words, '--from-line', '200'], table('jan', 600))).code, 0);
+  assert.equal((await cairn(words, table('jan', 700))).out, '{"written":700,"failed":0}\n');
+  const january = await content();
+  for (const [input, expected] of [
+    [table('feb', 800), /line 2: the key "sale:1" exists with another value\. .* own prefix/],
+    ['{"month":"feb"}', /line 1: the key "sale:1" exists/],
+    [table('jan', 800).replace('jan,650', 'feb,650'), /line 652: the key "sale:651" exists/],
+  ] as const) {
+    const { code, err } = await cairn(words, input);
+    assert.match(err, expected);
+    assert.equal(code, 2);
+    assert.deepEqual(await content(), january);
+  }
+  assert.equal((await cairn(['import', '--key', 'sale:{month}:{#row}'], table('feb', 3))).code, 0);
+  assert.equal((await cairn([...words, '--duplicates', 'last'], table('feb', 1))).code, 0);
+  assert.equal((await content())[0], '{"key":"sale:1","value":{"month":"feb","total":0}}');
+});
+
+test('zero bytes at the end of a file stop both an import and a batch', async (t) => {
+  const { cairn } = await node(t);
+  for (const command of ['import', 'batch']) {
+    const { code, err } = await cairn([command], '{"key":"a","value":1}\n\0\0\0\0');
+    assert.match(err, /line 2: /);
+    assert.equal(code, 2);
+  }
 });

@@ -95,16 +95,18 @@ test('the reader of usual puts agrees with the reader of any line', () => {
   );
 });
 
-test('zero bytes between values are skipped with one warning, and record separators without a warning', async () => {
+test('zero bytes between values are an error, but record separators and skipped lines are not', async () => {
   const item = '{"key":"a","value":1}';
-  const warning = /^warning: line 2: skipping zero bytes between values[^\n]*\n$/;
-  for (const [format, text, expected] of [
-    ['lines', `${item}\n\0\0\0${item}\n\0`, warning],
-    ['array', `[${item},\n\0${item}]`, warning],
-    ['lines', `\x1e${item}\n\x1e${item}\n`, /^null$/],
+  const zeros = `${item}\n\0\0\0${item}\n${item}`;
+  const error = /line 2: expected JSON, found the byte 0x0\. The file is damaged/;
+  for (const [text, given, items, expected] of [
+    [zeros, {}, 1, error],
+    [`[${item},\n\0${item}]`, { format: 'array' }, 1, error],
+    [zeros, { fromLine: 3 }, 1, /^null$/],
+    [`\x1e${item}\n\x1e${item}\n\x1a`, {}, 2, /^null$/],
   ] as const) {
-    const { found } = await read([text], { format });
-    assert.equal(found.length, 3);
-    assert.match(found[2] as string, expected);
+    const { found } = await read([text], given);
+    assert.equal(found.length, items + 1);
+    assert.match(found[items] as string, expected);
   }
 });

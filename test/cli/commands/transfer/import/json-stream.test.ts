@@ -9,7 +9,7 @@ function endless(first: string, again: string): { json: JsonStream; taken: () =>
   const next = (): Promise<IteratorResult<Buffer>> =>
     Promise.resolve({ value: taken++ === 0 ? Buffer.from(first) : chunk });
   const chunks = { [Symbol.asyncIterator]: () => ({ next }) };
-  return { json: new JsonStream({ chunks, warn: (_, text) => assert.fail(text) }), taken: () => taken };
+  return { json: new JsonStream(chunks), taken: () => taken };
 }
 
 test('an array is read no further than the element that is asked for', async () => {

@@ -193,17 +193,53 @@ test('a table that only resembles an export gives whole rows, with a warning', a
 });
 
 test('a row whose text may have moved into the next column is named', async () => {
-  for (const row of [
-    '"24" wide, black",Acme,',
-    '"24" wide, black",Acme',
-    '"24", black",Acme',
-    ' "a, b",Acme',
-    'a, b,Acme,',
-  ]) {
+  for (const row of ['"24" wide, black",Acme', '"24", black",Acme', ' "a, b",Acme']) {
     const { code, err } = await dryRun(`id,title,maker,note\n1,"""Cable""",5" Ltd,\n2,${row}\n`, ...KEY);
     assert.match(err, /warning: line 3: .*next column/, row);
     assert.equal(code, 0);
   }
+});
+
+test('a row with more cells than the header and another complete row is refused', async () => {
+  for (const rows of [
+    '1,Lee, Ann,Oslo,\n2,Bo,Rome,x',
+    '1,Lee, Ann,Oslo,\n2,Bo,Rome,',
+    '1,Lee, Ann,Oslo,,\n2,Bo,Rome,x,',
+    '1,"24" wide, black",Oslo,\n2,Bo,Rome,x',
+  ]) {
+    assert.match(await refusalOf(`id,name,city,note\n${rows}`, ...KEY), /line 2: expected 4 cells.* like line 3/);
+  }
+});
+
+test('rows may be short, or all end with a delimiter', async () => {
+  for (const table of ['id,a,b\n1,x,y,\n2,z,,\n3\n', 'id,a,b,\n1,x,y\n2,z,,\n3,,\n', 'id,a,b\n1,x,y\n,,,,\n2,z\n3']) {
+    assert.deepEqual(pairsOf(await dryRun(table, ...KEY)), [
+      'u:1 {"id":1,"a":"x","b":"y"}',
+      'u:2 {"id":2,"a":"z","b":""}',
+      'u:3 {"id":3,"a":"","b":""}',
+    ]);
+  }
+});
+
+test('a block of zero bytes in a table is refused, but a padded text is not', async () => {
+  for (const rest of [`2,A${'\0'.repeat(512)}n\n`, '\0\0\0'])
+    assert.match(await refusalOf(`id,name\n1,Bo\n${rest}`, ...KEY), /line 3: expected text, found zero bytes/);
+  assert.equal(await columnOf(['a\0\0']), String.raw`"a\u0000\u0000"`);
+});
+
+test('ids such as 1.1 and 1.10 stay text, and prices stay numbers', async () => {
+  const idsOf = async (ids: readonly string[], ...words: string[]): Promise<string> => {
+    const pairs = pairsOf(await dryRun(`id\tn\n${ids.join('\t1\n')}\t1`, ...KEY, ...words));
+    return pairs.map((pair) => /"id":(.*),"n"/.exec(pair)![1]).join(' ');
+  };
+  assert.equal(await idsOf(['1.10', '1.1']), '"1.10" "1.1"');
+  assert.equal(await idsOf(['1,1', '1,10'], '--decimal', 'comma'), '"1,1" "1,10"');
+  assert.equal(await idsOf(['1.9', '1.10'], '--number', 'id'), '1.9 1.10');
+  assert.equal(await idsOf(['1.10', '2.50', '3']), '1.10 2.50 3');
+  assert.equal(await idsOf(['1.0', '1.5', '2.25']), '1.0 1.5 2.25');
+  assert.equal(await columnOf(['1.10', '2.50', '2.5']), '1.10 2.50 2.5');
+  assert.match((await dryRun('id,v\n1,1.1\n2,1.10', ...KEY)).err, /line 3: "1.10" .* a version.* --text "v"/);
+  assert.doesNotMatch((await dryRun('id,price\n1,1.10\n2,2.50\n3,4', ...KEY)).err, /warning/);
 });
 
 test('a path that is typed for a column leads to its cells, or a warning names the path that does', async () => {
