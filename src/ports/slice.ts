@@ -1,4 +1,5 @@
 import type { Clock } from './clock.js';
+import type { SliceScheduler } from './slice-scheduler.js';
 
 /**
  * Long work on the main thread yields to the event loop after this time, so that sockets are read.
@@ -27,17 +28,25 @@ export interface TimeSlice {
   turn(): Promise<void>;
 }
 
+interface SliceOptions {
+  /** Returns how many loops share SLICE_MS at the moment. */
+  readonly sharers?: () => number;
+  /** A further slice begins only in a loop turn in which this scheduler has budget left. */
+  readonly scheduler?: SliceScheduler | undefined;
+}
+
 /** SLICE_MS of each loop turn. */
 export class Slice implements TimeSlice {
   startedMs: number;
   readonly #clock: Clock;
   readonly #sharers: (() => number) | undefined;
+  readonly #scheduler: SliceScheduler | undefined;
   #steps = 0;
 
-  /** `sharers` returns how many loops share SLICE_MS at the moment. */
-  constructor(clock: Clock, sharers?: () => number) {
+  constructor(clock: Clock, { sharers, scheduler }: SliceOptions = {}) {
     this.#clock = clock;
     this.#sharers = sharers;
+    this.#scheduler = scheduler;
     this.startedMs = clock.monotonicMs();
   }
 
@@ -52,6 +61,7 @@ export class Slice implements TimeSlice {
 
   async turn(): Promise<void> {
     await nextTurn(this.#clock);
+    if (this.#scheduler?.isOver === true) await this.#scheduler.wait();
     this.startedMs = this.#clock.monotonicMs();
   }
 }

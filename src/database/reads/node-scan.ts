@@ -16,6 +16,7 @@ import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { MAX_MEMORY_WAIT_MS } from '../../ports/memory-budget.js';
 import { MAX_PAGE_WAIT_MS } from '../../ports/response-memory.js';
+import type { SliceScheduler } from '../../ports/slice-scheduler.js';
 import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.js';
 import { CursorItem } from './record-view.js';
 import { InvisibleRun } from './invisible-run.js';
@@ -40,6 +41,8 @@ export interface NodeScanOptions extends ReadReplicas {
    * invisible keys, a read may end without an item.
    */
   readonly slice?: TimeSlice;
+  /** Limits the time that all reads of many keys together take in one loop turn. */
+  readonly scheduler?: SliceScheduler | undefined;
   /** Default: `pages`. */
   readonly kind?: ScanKind;
 }
@@ -92,8 +95,10 @@ export class NodeScan implements Scan {
 
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     this.#idle?.cancel();
+    const { clock, scheduler } = this.#options;
     if (this.#slice?.isOver === true) await this.#slice.turn();
-    const slice = (this.#slice ??= new Slice(this.#options.clock));
+    else if (scheduler?.isOver === true) await scheduler.wait();
+    const slice = (this.#slice ??= new Slice(clock, { scheduler }));
     const item = this.#item;
     let count = 0;
     let bytes = 0;
@@ -105,7 +110,7 @@ export class NodeScan implements Scan {
           const preparing = this.#prepareCursor();
           if (preparing !== null) {
             await preparing;
-            this.#positionedMs = this.#options.clock.monotonicMs();
+            this.#positionedMs = clock.monotonicMs();
           }
           if (this.#closed) return this.#releaseSeek();
           this.#cursor = this.#openCursor(limit - count, maxBytes);
@@ -136,7 +141,7 @@ export class NodeScan implements Scan {
         await slice.turn();
       }
       if (this.done || !this.#keepsCursor()) this.#closeCursor();
-      else this.#idle = this.#options.clock.setTimer(IDLE_MS, () => this.#closeCursor());
+      else this.#idle = clock.setTimer(IDLE_MS, () => this.#closeCursor());
     } catch (error) {
       this.#closeCursor();
       this.#releaseSeek();

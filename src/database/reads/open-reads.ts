@@ -2,6 +2,7 @@ import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { LeaderCache } from '../../replication/cluster/members/leader-cache.js';
 import type { PeerTransport } from '../../replication/peers/transport.js';
 import type { Executor } from '../../ports/executor.js';
+import { SliceScheduler } from '../../ports/slice-scheduler.js';
 import type { Transactions } from '../transactions/transactions.js';
 import { Freshness } from './freshness.js';
 import { LocalGets, type LocalGetsOptions } from './local-gets.js';
@@ -20,6 +21,12 @@ import { TIMEOUT_MS } from './timestamps/all-reached.js';
 import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
 import { TIMESTAMP } from './timestamps/timestamp-round.js';
+
+/**
+ * All ranges and long multi-gets together get this much of a loop turn. A health check, a write and a heartbeat each
+ * need several turns, so their time must not grow with the number of readers.
+ */
+const READS_PER_TURN_MS = 20;
 
 export interface ReadsOptions
   extends
@@ -60,7 +67,8 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     replicaTimeoutMs: TIMEOUT_MS,
   });
   const pool = new ScanPool({ ...options, limits: options.tuning?.pool });
-  const replicaReadServer = new ReplicaReadServer({ ...options, gate, pool });
+  const scheduler = new SliceScheduler(clock, { budgetMs: READS_PER_TURN_MS, accounting: 'elapsed' });
+  const replicaReadServer = new ReplicaReadServer({ ...options, gate, pool, scheduler });
   const replicaReads = new ReplicaReads({
     ...options,
     server: replicaReadServer,
@@ -68,6 +76,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     ask: (nodeId, request, timeoutMs) => ask(PART, nodeId, request, timeoutMs),
     gate,
     pool,
+    scheduler,
     ...options.tuning?.replicaReads,
   });
   const chunkServer = new ChunkServer({ ...options, gate });

@@ -46,6 +46,8 @@ type GetOptions = Pick<ReadOptions, 'everywhere' | 'user' | 'memory'>;
 
 /** Larger values are read with a promise, because the reads of a turn then share their copies. */
 const MAX_SMALL_RECORD_BYTES = 2 << 10;
+/** A multi-get of more keys takes its turn among the scans. */
+const MAX_SHORT_GET_KEYS = 64;
 /** The default of `expectedItems`: how many items a scan reads ahead. */
 const EXPECTED_ITEMS = 100;
 
@@ -70,11 +72,16 @@ export class SnapshotReads {
     const pinned = options.everywhere === true && at === 0 ? this.#allPartitions : partitions;
     return readAt(this.#options, at, pinned, (timestamp) => {
       const here = this.#partitionsHere(timestamp, partitions);
-      const passing = this.#passIntents(timestamp, here, wanted);
-      if (passing === null) return this.#getAt(timestamp, wanted, here, options);
+      const waiting = this.#passIntents(timestamp, here, wanted) ?? this.#awaitTurn(wanted);
+      if (waiting === null) return this.#getAt(timestamp, wanted, here, options);
       // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
-      return passing.then(() => this.#getAt(timestamp, wanted, this.#partitionsHere(timestamp, here), options));
+      return waiting.then(() => this.#getAt(timestamp, wanted, this.#partitionsHere(timestamp, here), options));
     });
+  }
+
+  #awaitTurn(wanted: readonly WantedKey[]): Promise<void> | null {
+    const { scheduler } = this.#options.replicaReads.options;
+    return wanted.length > MAX_SHORT_GET_KEYS && scheduler?.isOver === true ? scheduler.wait() : null;
   }
 
   /** Reads the keys of the partitions in `here` on this node. Needs no promise if all keys are in memory. */

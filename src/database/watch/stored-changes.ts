@@ -480,7 +480,7 @@ export class StoredChanges {
   }
 
   #slice(): Slice {
-    return new Slice(this.#clock, () => this.#readers);
+    return new Slice(this.#clock, { sharers: () => this.#readers });
   }
 
   /**

@@ -11,6 +11,8 @@ import { leadingGroup } from '../../replication/groups/leading-group.js';
 import { NodeScan } from '../../../src/database/reads/node-scan.js';
 import { collectItems } from '../../../src/database/reads/scan-items.js';
 import type { Clock } from '../../../src/ports/clock.js';
+import { nextTurn } from '../../../src/ports/slice.js';
+import { SliceScheduler } from '../../../src/ports/slice-scheduler.js';
 import { bytesOf, HastyClock, newDisk, openHarness, putRecord, write } from '../../storage/engine/engine-harness.js';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key${String(i).padStart(3, '0')}`);
@@ -276,5 +278,33 @@ for (const reverse of [false, true]) {
     assert.equal(opened.callCount(), 4);
     scan.close();
     await engine.close();
+  });
+}
+
+for (const [length, rows] of Object.entries({ short: 1 / STEP_MS, long: 10 / STEP_MS })) {
+  test(`Rule busy-nodes-starve-nobody: 200 ${length} scans together give the loop back as often as a few`, async () => {
+    const clock = new StepClock();
+    const scheduler = new SliceScheduler(clock, { budgetMs: 20, accounting: 'elapsed' });
+    const reads = Array.from({ length: 200 }, async () => {
+      const scan = new NodeScan({
+        engine: { history: { keptFrom: 0 } as History, scan: () => visible([new Graves(1, Math.round(rows), clock)]) },
+        clock,
+        scheduler,
+        groups: [],
+        indexes: [],
+        scan: { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false },
+        revision: 10,
+      });
+      return (await collectItems(scan, 10, 1 << 20)).length;
+    });
+    let isReading = true;
+    void Promise.all(reads).then(() => (isReading = false));
+    const turnsMs = [];
+    for (let startedMs = 0; isReading as boolean; startedMs = clock.nowMs) {
+      await nextTurn(clock);
+      turnsMs.push(clock.nowMs - startedMs);
+    }
+    assert.deepEqual(new Set(await Promise.all(reads)), new Set([1]));
+    assert.ok(Math.max(...turnsMs) < 100, `turns of ${turnsMs.slice(0, 5).join()} ms`);
   });
 }

@@ -18,6 +18,7 @@ import {
 import type { StoredItem } from '../../../encoding/codec/versions.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { pinHistory } from '../../../storage/engine/history-gone.js';
+import type { SliceScheduler } from '../../../ports/slice-scheduler.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { ScanPool } from '../pool/scan-pool.js';
 import { readVersion } from '../read-version.js';
@@ -35,6 +36,8 @@ export interface ReplicaReadServerOptions extends Pick<
   readonly gate?: Gate;
   /** Runs long scans and counts in workers. If absent, the main thread runs them. */
   readonly pool?: ScanPool;
+  /** Limits the time that the main thread spends on scans in one loop turn. */
+  readonly scheduler?: SliceScheduler;
 }
 
 /** The partitions of a read, its timestamp, and the log index that each replica must have applied. */
@@ -88,11 +91,12 @@ export class ReplicaReadServer {
     { revision, partitions, indexes, maxBytes }: PartRequest,
     { range, limit, isLater }: PartPage,
   ): Promise<PartResponse> {
-    const { engine, clock, gate, pool } = this.#options;
+    const { engine, clock, gate, pool, scheduler } = this.#options;
     const groups = presentGroups(this.#options.host.groups, partitions);
     const scan = scanReplicas(pool, {
       engine,
       clock,
+      scheduler,
       gate,
       groups,
       indexes,

@@ -34,7 +34,7 @@ export const PART: Rpc<PartRequest, PartResponse> = {
 export type CallReplica = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
 
 export interface ReplicaReadsOptions
-  extends ReplicaCoverOptions, Pick<ReplicaReadServerOptions, 'engine' | 'gate' | 'pool'> {
+  extends ReplicaCoverOptions, Pick<ReplicaReadServerOptions, 'engine' | 'gate' | 'pool' | 'scheduler'> {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'groups'>;
   readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;

@@ -119,7 +119,7 @@ export class ReplicaSource implements EncodedSource {
 
   #openOn(nodeId: string): NodeSource {
     this.#nodeId = nodeId;
-    const { nodeId: self, engine, clock, host, gate, pool } = this.#reads.options;
+    const { nodeId: self, engine, clock, host, gate, pool, scheduler } = this.#reads.options;
     if (nodeId !== self) {
       return new RemotePages(this.#range, (page, maxBytes) =>
         this.#reads.readPart(nodeId, this.#timestamp, this.#partitions, page, maxBytes),
@@ -131,6 +131,7 @@ export class ReplicaSource implements EncodedSource {
       isLines: this.#isLines,
       engine,
       clock,
+      scheduler,
       gate,
       groups,
       indexes,
