@@ -48,6 +48,7 @@ import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
 import { Ballast } from '../../storage/space/ballast.js';
 import { DiskSpace } from '../../storage/space/disk-space.js';
 import { withRemedy } from './damage-remedy.js';
+import { DirectoryWait } from './integrity/directory-wait.js';
 import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
 import type { NodeJobs } from './node-jobs.js';
 import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
@@ -93,6 +94,8 @@ export interface LocalNodeOptions {
   /** The identity of the data directory, which no other process may use. */
   readonly identity: NodeIdentity;
   readonly dataDir: string;
+  /** False if `dataDir` leads to another directory than at the start. Default: always true. */
+  readonly isDirectoryInPlace?: () => Promise<boolean>;
   /** The keys for encryption at rest. The identity already lists the first key. */
   readonly keys?: DirectoryKeys;
   readonly memtableSizeBytes: number;
@@ -178,7 +181,9 @@ export interface LocalNode {
  * Opens the data of a node: first manifest and tables, then the log, whose committed entries go
  * back into memtables. Resolves when the groups whose only voter is this node serve.
  */
-export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNode> {
+export async function openLocalNode(given: LocalNodeOptions): Promise<LocalNode> {
+  const directoryWait = new DirectoryWait(given);
+  const options = { ...given, disk: directoryWait.disk, executor: directoryWait.executor };
   const { clock, disk, dataDir, tuning } = options;
   const space = diskSpaceOf(options);
   await space.prepareStart();
@@ -236,6 +241,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
       intervalMs: rotationMs,
     });
     const replaceLog = (): Promise<boolean> => parts.logRelease!.erase(options.onFatal);
+    directoryWait.isEnabled = true;
     return {
       replaceLog,
       identity: bound,
@@ -265,6 +271,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
         return (await replaceLog()) && isRewritten;
       },
       async close() {
+        directoryWait.isEnabled = false;
         garbage.cancel();
         rounds.close();
         repairing?.cancel();

@@ -34,14 +34,15 @@ const MAX_WRITE_BYTES = 4 * 1024 * 1024;
 /** The buffer for encrypted records. A larger write gets one of its own, which is not kept. */
 const ENCRYPTED_BYTES = 256 * 1024;
 
-/** 'idle': nothing is waiting. 'written': one write was made. 'stalled': the disk is full. */
+/** 'idle': nothing is waiting. 'written': one write was made. 'stalled': the disk is full, or the directory has moved. */
 export type WriteStep = 'idle' | 'written' | 'stalled';
 
 /**
  * The work of the log's writer, without the waiting: it takes published records from the ring,
  * completes them and writes them to their segment. Segments are open with O_DSYNC, so a record is
- * durable when `write` returns. Any error but ENOSPC is thrown and final, because nobody knows what
- * the disk has after a failed synced write (rule failed-sync-ends-process).
+ * durable when `write` returns. A full disk and a moved directory stall the writer. Any other error
+ * is thrown and final, because nobody knows what the disk has after a failed synced write
+ * (rule failed-sync-ends-process).
  */
 export class WriteLoop {
   readonly #directory: string;
@@ -83,7 +84,7 @@ export class WriteLoop {
     try {
       this.#writeNext(published);
     } catch (error) {
-      if (!(error instanceof DiskError) || error.code !== 'ENOSPC' || this.#isSyncingDirectory) throw error;
+      if (!this.#mayRetry(error)) throw error;
       if (Atomics.exchange(words, WORD_STALLED, 1) === 0) this.#tellOnce();
       return 'stalled';
     }
@@ -97,6 +98,11 @@ export class WriteLoop {
   close(): void {
     this.#file?.close();
     this.#file = null;
+  }
+
+  #mayRetry(error: unknown): boolean {
+    if (!(error instanceof DiskError) || this.#isSyncingDirectory) return false;
+    return error.code === 'ENOSPC' || (error.code === 'ENOENT' && !this.#disk.exists(this.#directory));
   }
 
   #tellOnce(): void {
@@ -183,7 +189,7 @@ export class WriteLoop {
 
   /**
    * The header is durable before the file gets its name, and the name before the first record: a
-   * file with a segment's name always begins with a whole header. May be called again after ENOSPC
+   * file with a segment's name always begins with a whole header. May be called again after a stall
    * up to the rename.
    */
   #startSegment(ringOffset: number, bytes: number, spare: number): void {

@@ -108,7 +108,8 @@ export class TableDamage {
   /** Records the block that a worker could not read, if any. */
   takeNote(note: DamageNote): void {
     const noted = readDamageNote(note);
-    if (noted === null) return;
+    // A worker opens a table by its path. The main thread's open file is intact, even if the table has moved.
+    if (noted === null || noted.cause === 'missing') return;
     const { fileNumber, block, cause } = noted;
     const message = `${this.#context.store.path(fileNumber)}: block ${block} is ${cause}`;
     this.#addBlock(fileNumber, block, { cause, message });
