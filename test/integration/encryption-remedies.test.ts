@@ -85,7 +85,7 @@ test('the advice about the keys of a node and its backup works', async (t) => {
   });
 
   await t.test('a target takes another key after it is emptied', async () => {
-    assertSays(await refusedBackup(first), 'stop the backup and empty the target');
+    assertSays(await refusedBackup(first, '--key', 'plain'), 'stop the backup and empty the target');
     await done('backup', 'stop');
     for (const name of fs.readdirSync(first))
       fs.rmSync(join(first, name), { recursive: true, force: true, maxRetries: 3 });
@@ -98,10 +98,17 @@ test('the advice about the keys of a node and its backup works', async (t) => {
       'Put it in the first line of their key files, and restart',
     );
     await restartWith(LINE_A);
-    await finished(A);
-    assertSays((await cairn('backup', 'status')).err, `start it in another folder or prefix with --key ${A}`);
+    for (const words of [
+      ['key', 'status', '--wait'],
+      ['backup', 'status'],
+    ]) {
+      const { code, err } = await cairn(...words);
+      assert.equal(code, 1);
+      assertSays(err, `for another folder or prefix with --key ${A}`);
+    }
     assertSays(await refusedBackup(second), `--key ${A} encrypts it, and --key plain does not`);
     await backUp(second, '--key', A);
+    await finished(A);
     assert.doesNotMatch(await done('backup', 'status'), /not encrypted/);
   });
 
