@@ -112,7 +112,7 @@ test('a schema enforces again when a signal ends the restore that has relaxed it
   assert.equal((await state())[1], 'enforce');
 });
 
-test('a restore with users says when authentication is off', async (t) => {
+test('a restore with users turns authentication on, or is refused if it may be off on purpose', async (t) => {
   const folder = temporaryDirectory(t);
   const running = await startServer(folder, [...SMALL, '--partitions', '1']);
   afterwards(t, () => running.stop('SIGKILL'));
@@ -129,7 +129,17 @@ test('a restore with users says when authentication is off', async (t) => {
   const ports = [...management, '--endpoints', `127.0.0.1:${running.clientPort}`];
   const restore = (...words: string[]): Promise<Ran> =>
     runCli(['restore', place, '--to', 'newest', '--with-users', ...ports, ...words], '', token);
-  assert.match((await restore()).err, /authentication is off.*auth enable/);
+  const refusal = /authentication is off.*Nothing was written.*auth enable/;
+  const anonymousStatus = async (): Promise<number> => (await fetch(`http://${ownHttp[1]}/api/v1/kv/a`)).status;
+  assert.match((await restore('--all', ...ownHttp)).err, refusal);
+  assert.match((await restore('--dry-run')).err, /would turn authentication on/);
+  assert.equal(await anonymousStatus(), 404);
+  assert.match((await restore()).err, /turned authentication on/);
+  assert.equal(await anonymousStatus(), 401);
+  await runCli(['auth', 'disable', ...management], '', token);
+  await fetch(`http://${ownHttp[1]}/api/v1/kv/a`, { method: 'DELETE' });
+  assert.match((await restore()).err, refusal);
+  assert.equal(await anonymousStatus(), 404);
   await runCli(['auth', 'enable', ...management], '', token);
   const ran = await restore('--all', ...ownHttp);
   assert.equal(ran.code, 0, ran.err);

@@ -151,8 +151,11 @@ test('a serving cluster is encrypted node by node, and its disks and its backup 
     await logIn(fresh);
     const flags = ['--to', 'newest', '--with-users', '--key-file', keyFile];
     await cairn(fresh, ['restore', `s3://${BUCKET}/encrypted`, ...flags]);
+    const { host, httpPort } = fresh.servers.get('n1')!;
+    const headers = { authorization: `Bearer ${shell.CAIRN_TOKEN}` };
     for (let i = 0; i < written; i++) {
-      assert.equal(member((await fresh.read('n1', `/api/v1/kv/${keyOf(i)}`)).body, 'value'), valueAt(i));
+      const answer = await fetch(`http://${host}:${httpPort}/api/v1/kv/${keyOf(i)}`, { headers });
+      assert.equal(member(await answer.text(), 'value'), valueAt(i));
     }
     assert.match(await cairn(fresh, ['user', 'list']), new RegExp(MARKS.user));
   });

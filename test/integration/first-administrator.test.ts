@@ -120,3 +120,24 @@ test('byte order marks and line ends are not part of the password', (t) => {
     assert.equal(readPasswordFile(fileWith(t, content), 'option'), PASSWORD);
   }
 });
+
+test('on loopback, --admin-password-file turns authentication on, until an administrator turns it off', async (t) => {
+  const [directory, file] = [temporaryDirectory(t), fileWith(t, PASSWORD)];
+  const start = (): Promise<RunningNode> =>
+    startInProcess(directory, ['--partitions', '1', '--admin-password-file', file]);
+  let node = await start();
+  afterwards(t, () => node.stop());
+  const url = (): string => `http://127.0.0.1:${node.httpPort}`;
+  const anonymousStatus = async (): Promise<number> => (await fetch(`${url()}/api/v1/kv/a`)).status;
+  await until('the node is ready', async () => {
+    assert.notEqual(await anonymousStatus(), 404);
+    return node.isReady;
+  });
+  assert.equal(await anonymousStatus(), 401);
+  const { code, err } = await runCli(['auth', 'disable'], '', { CAIRN_URL: url(), CAIRN_ADMIN_PASSWORD_FILE: file });
+  assert.equal(code, 0, err);
+  await node.stop();
+  node = await start();
+  await until('the node is ready', () => node.isReady);
+  assert.equal(await anonymousStatus(), 404);
+});

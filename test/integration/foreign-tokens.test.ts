@@ -26,7 +26,13 @@ test('tokens of another issuer in a cluster where each partition is on one of tw
     CAIRN_JWT_ROLES_CLAIM: 'realm_access.roles',
   });
   await Promise.all(NAMES.map((name) => cluster.startNode(name, settings(name))));
-  await cluster.whole();
+  for (const name of NAMES) {
+    await until('the node is ready', async () => {
+      const url = `http://${cluster.host}:${cluster.servers.get(name)!.managementPort}/readyz`;
+      return (await fetch(url)).ok;
+    });
+    assert.equal((await cluster.call(name, 'PUT', '/api/v1/kv/a', '{"value":0}')).status, 401);
+  }
   /** Resolves with the body of an answer that is a success. */
   const send = async (name: string, token: string, call: string, body?: object, headers = {}): Promise<string> => {
     const [method = '', path = ''] = call.split(' ');
@@ -51,12 +57,7 @@ test('tokens of another issuer in a cluster where each partition is on one of tw
       await until('the node knows the rights', () => send(name, admin, 'GET /auth/roles').then(Boolean, () => false));
       await send(name, admin, `PUT /auth/roles/of-${name}`, { allow });
     }
-    await until('authentication is on', () =>
-      send('n1', admin, 'PUT /auth', { enabled: true }).then(
-        (text) => !text.includes('pending'),
-        () => false,
-      ),
-    );
+    assert.match(await send('n1', admin, 'GET /auth'), /"enabled":true/);
     assert.deepEqual(
       (JSON.parse(await send('n2', tokenOf(first, 'of-n1'), 'GET /auth')) as { allow: unknown }).allow,
       allow,

@@ -97,7 +97,7 @@ test('what outlives a request ends with the rights of its user', async (all) => 
     'roles',
   ];
   const plugins = { log: { source: PLUGIN, 'token-file': tokenFile } };
-  const node = await startPluginNode({ plugins, flags: ['--partitions', '2', ...jwt] });
+  const node = await startPluginNode({ plugins, flags: ['--partitions', '2', ...jwt], waits: false });
   afterwards(all, () => node.close());
   const admin = issuer.token({ sub: 'boss', roles: ['admin'] });
   const change = async (method: string, path: string, body?: object, token = admin): Promise<string> => {
@@ -110,7 +110,7 @@ test('what outlives a request ends with the rights of its user', async (all) => 
   };
   const firstToken = readFileSync(join(node.directory, 'data', 'admin-token'), 'utf8').trim();
   await change('POST', '/init', { user: 'root', password: 'a long enough password' }, firstToken);
-  await change('PUT', '', { enabled: true });
+  await node.untilRunning(admin);
   const writer = node.client(admin);
   // An export of these values has several pages.
   for (let i = 0; i < 4; i++) await writer.put(`k${i}`, 'x'.repeat(700_000));

@@ -52,6 +52,7 @@ function restorable(nodes: Nodes, beyondMs: number): Promise<void> {
 export async function restore(nodes: Nodes, address: string): Promise<void> {
   await nodes.start(TODAY, ['n1']);
   await initAdmin(nodes);
+  await nodes.ask('management', 'PUT', '/auth', { body: { enabled: true } });
   const flags = [
     '--to',
     'newest',

@@ -29,6 +29,8 @@ export interface Session {
   readonly required: boolean;
   /** Whether users exist. If so, only users may manage access and backups, even while authentication is off. */
   readonly initialized: boolean;
+  /** Rises with each change of users, roles, tokens or `enabled`. */
+  readonly epoch: number;
   readonly user: string | null;
   /** What the user may do. Absent if the user may do everything. */
   readonly allow?: readonly SessionRule[];

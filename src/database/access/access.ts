@@ -32,7 +32,9 @@ import type { ClusterRight } from '../../base/roles.js';
 import { UsersMark } from './users-mark.js';
 
 /** By default no client needs a token, until the cluster turns authentication on. */
-export interface AccessConfig extends Partial<Pick<AuthenticatorOptions, 'isForced' | 'maxAgeMs' | 'foreign'>> {
+export interface AccessConfig extends Partial<
+  Pick<AuthenticatorOptions, 'isForced' | 'expectsUsers' | 'maxAgeMs' | 'foreign'>
+> {
   /** The node creates the first administrator (first-administrator.ts), and is not ready until a user exists. */
   readonly createsAdministrator?: boolean;
 }
@@ -153,7 +155,10 @@ export class Access {
   }
 
   /** Resolves when the change is stored, and all nodes have applied it or `KNOWN_MS` have passed. */
-  async change(by: Principal, change: AccessChange): Promise<Stored> {
+  async change(by: Principal, wanted: AccessChange): Promise<Stored> {
+    // With two changes, the cluster would be open between them, and would stay open after a crash there.
+    const enables = wanted.what === 'administrator' && this.known.isAwaitingUsers;
+    const change = enables ? { ...wanted, enables } : wanted;
     this.#mustSupport(change);
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => changeRequest(by, change, epoch));

@@ -75,6 +75,8 @@ export type AccessChange =
       readonly name: string;
       readonly password: string;
       readonly isReset: boolean;
+      /** Also turns authentication on, if this is the first user. */
+      readonly enables?: boolean;
       readonly key: SigningKey;
     }
   | {
@@ -261,7 +263,7 @@ function keptTrust(keys: readonly TrustedKey[], nowMs: number): readonly Trusted
 
 function withAdministrator(
   set: AuthConfig,
-  { name, password, isReset, key }: Extract<AccessChange, { what: 'administrator' }>,
+  { name, password, isReset, enables, key }: Extract<AccessChange, { what: 'administrator' }>,
 ): AuthConfig | null {
   const known = set.users.find((user) => user.name === name);
   // The answer to the first attempt was lost.
@@ -277,6 +279,7 @@ function withAdministrator(
   };
   return {
     ...set,
+    isEnabled: set.isEnabled || (enables === true && set.users.length === 0),
     users: withEntry(set.users, user),
     roles: withEntry(set.roles, ADMIN_ROLE),
     keys: set.keys.length > 0 ? set.keys : [key],

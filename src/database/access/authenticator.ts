@@ -33,6 +33,11 @@ export interface AuthenticatorOptions {
    * reach it.
    */
   readonly isForced: boolean;
+  /**
+   * An option of this node asks for authentication. The node requires a token until the cluster has its first
+   * administrator, whose creation turns authentication on. From then on, the cluster's setting decides.
+   */
+  readonly expectsUsers?: boolean;
   /** The node rejects requests when its copy of the setting is older than this. */
   readonly maxAgeMs: number;
   readonly foreign: ExternalIssuer | null;
@@ -112,7 +117,7 @@ export class Authenticator implements IdentitySource {
   /** Whether this node requires tokens. Also true if the cluster may have turned authentication on meanwhile. */
   get isRequired(): boolean {
     this.#checkAge();
-    return this.#options.isForced || this.isEnabled || this.#isOld;
+    return this.#options.isForced || this.isEnabled || this.#isOld || this.isAwaitingUsers;
   }
 
   /** Calls that manage access require authentication as soon as any user exists. */
@@ -122,6 +127,10 @@ export class Authenticator implements IdentitySource {
 
   get isForced(): boolean {
     return this.#options.isForced;
+  }
+
+  get isAwaitingUsers(): boolean {
+    return this.#options.expectsUsers === true && !this.hasUsers;
   }
 
   get hasUsers(): boolean {

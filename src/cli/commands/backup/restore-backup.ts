@@ -8,9 +8,11 @@ import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js
 import { allPages, PastState } from '../../../streams/backup/restore/past-state.js';
 import { clockStepsIn, settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { planRestore, type RestorePlan, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
+import * as calls from '../../../client/management/calls.js';
 import type { CairnClient } from '../../../client/index.js';
 import { NodeClock } from '../../../platform/node-clock.js';
 import { commandName } from '../../command-name.js';
+import { callManagement } from '../../connect/call-management.js';
 import { withClient } from '../../connect/connection.js';
 import { beforeEndBySignal } from '../../process/end-signals.js';
 import { missingRight, NotServingError, UsageError } from '../../exit-code.js';
@@ -29,8 +31,8 @@ import {
   checkSchemaPort,
   checkUsersPort,
   createIndexes,
-  isAuthenticationOn,
   missingIndexes,
+  mustEnableAuthentication,
   relaxOtherSchemas,
   removeLaterSchemas,
   currentSchemas,
@@ -128,7 +130,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
 /** A dry run shows what differs, and only then reports an obstacle that would stop the restore. */
 async function printRestore(restore: Restore): Promise<void> {
   const { terminal, options, settings, setsSchemas, indexes, others } = restore;
-  const obstacle = (await checkRestore(restore).catch((error: Error) => error)) ?? null;
+  const checked = await checkRestore(restore).catch((error: Error) => error);
+  const obstacle = checked instanceof Error ? checked : null;
   const result = await restoreKeys(restore, null, obstacle);
   const would = (change: string): void => say(terminal, `would ${change}`);
   if (indexes.length > 0) would(`create the indexes ${indexes.map(({ name }) => name).join(', ')}`);
@@ -139,14 +142,19 @@ async function printRestore(restore: Restore): Promise<void> {
     else if (obstacle !== null || (await currentSchemas(options)).length > 0) would('remove all schemas');
   }
   if (others.length > 0) would(`replace the settings ${others.join(', ')}`);
-  if (options.withUsers) would('create the users and roles that are missing, and leave authentication as it is');
+  if (options.withUsers) would('create the users and roles that are missing');
+  if (!(checked instanceof Error) && checked.enablesAuthentication) would('turn authentication on');
   await report(terminal, result, true, restore.plan.revision, obstacle);
 }
 
 async function executeRestore(restore: Restore): Promise<void> {
   const { terminal, options, settings, isNew, setsSchemas, indexes, others } = restore;
   const tell = (text: string): void => say(terminal, text);
-  await checkRestore(restore);
+  // This comes before the keys, so that they are protected even if the restore is interrupted.
+  if ((await checkRestore(restore)).enablesAuthentication) {
+    await callManagement(options, calls.setAuthentication(true));
+    tell('turned authentication on, because the backup has users');
+  }
   const result = await restoreKeys(restore, {
     // Today's schemas may refuse values of the past, after other keys were deleted.
     beforeKeys: () => (setsSchemas && !isNew ? relaxOtherSchemas(settings, options, tell) : null),
@@ -160,10 +168,6 @@ async function executeRestore(restore: Restore): Promise<void> {
     afterFailure: () => (setsSchemas ? setSchemas(settings, options, tell).catch(() => undefined) : null),
   });
   const cairn = commandName(terminal.environment);
-  if (options.withUsers && !(await isAuthenticationOn(options))) {
-    const remedy = `\`${cairn} auth enable\` turns it on`;
-    tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
-  }
   const names = indexes.map(({ name }) => name).join(', ');
   if (indexes.length > 0) tell(`created the indexes ${names}; \`${cairn} index list\` shows their progress`);
   await report(terminal, result, false, restore.plan.revision);
@@ -211,7 +215,7 @@ async function restoreKeys(restore: Restore, steps: SettingsSteps | null, obstac
 }
 
 /** Rejects if the user lacks the right for a step, or if a step after the keys would be refused. */
-async function checkRestore(restore: Restore): Promise<undefined> {
+async function checkRestore(restore: Restore): Promise<{ enablesAuthentication: boolean }> {
   const { client, options, settings, setsSchemas, others } = restore;
   const createsIndexes = restore.indexes.length > 0;
   const { write, isAdmin } = await client.rights();
@@ -233,7 +237,11 @@ async function checkRestore(restore: Restore): Promise<undefined> {
     });
   }
   if (others.length > 0) await checkIsSource(options, `the settings ${others.join(', ')}`);
-  if (options.withUsers === true) await checkUsersPort(settings, options);
+  if (options.withUsers !== true) return { enablesAuthentication: false };
+  await checkUsersPort(settings, options);
+  // A cluster that goes back to its own past keeps its administrator's choice.
+  const needsProtection = settings.users.length > 0 && !restore.isSameCluster;
+  return { enablesAuthentication: needsProtection && (await mustEnableAuthentication(options, restore.isNew)) };
 }
 
 function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options: RestoreBackupOptions): SchemaGate {

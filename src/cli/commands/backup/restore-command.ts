@@ -40,7 +40,7 @@ export function defineRestore(restore: Command, terminal: Terminal): void {
     .option('-y, --yes', 'do not ask for confirmation when restoring a prefix with --at')
     .option('--no-schemas', "do not restore the backup's schemas")
     .option('--no-indexes', "do not restore the backup's indexes")
-    .option('--with-users', 'also restore users and roles')
+    .option('--with-users', 'also restore users and roles, and turn authentication on in a new cluster')
     .addOption(httpOption('HTTP port of any node, as host:port; used to restore schemas and indexes'))
     .addOption(managementOption('management port of any node, as host:port; used to restore users'))
     .addHelpText(

@@ -164,9 +164,19 @@ export async function setUsers({ users, roles }: PastSettings, options: Settings
   }
 }
 
-/** Whether clients need a token. A backup does not say that, so a restore leaves it as it is. */
-export async function isAuthenticationOn(options: SettingsOptions): Promise<boolean> {
-  return (await callManagement(options, calls.getSession)).enabled;
+/**
+ * Whether a restore of users has to turn authentication on. A backup does not say whether it was on, so its users count
+ * as protection. Rejects if the cluster may be open on purpose: `isNew` is false if it may have clients.
+ */
+export async function mustEnableAuthentication(options: SettingsOptions, isNew: boolean): Promise<boolean> {
+  const { required, epoch } = await callManagement(options, calls.getSession);
+  if (required) return false;
+  // The first epoch creates the administrator, so nobody can have turned authentication off in it.
+  if (isNew && epoch === 1) return true;
+  throw new UsageError(
+    'authentication is off in this cluster, so anyone could read the keys that the users of the backup protect. ' +
+      'Nothing was written; run `cairn auth enable` first, or leave out --with-users',
+  );
 }
 
 /** Puts back the settings that the backup has as whole documents. */
