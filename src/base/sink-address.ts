@@ -14,7 +14,7 @@ export interface SinkAddress {
   readonly hasSecrets: boolean;
 }
 
-/** Stands for the credentials or the query of a URL. */
+/** Stands for the credentials, the path or the query of a URL. */
 export const HIDDEN = '(hidden)';
 const NATS_PORT = '4222';
 /** A space or a semicolon before what begins another address. */
@@ -79,15 +79,16 @@ export function hostOf({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Returns an address without the credentials and the query of a URL. */
+/** Returns an address without the credentials, the path and the query of a URL. Many webhooks have a secret path. */
 export function shownAddress(text: string): string {
   const address = parseSinkAddress(text);
   // Nobody knows which part of a malformed URL is the secret.
   if (address === null) return /[@?#]|\/\/.*:/s.test(text) ? HIDDEN : text;
-  if (!address.hasSecrets) return text;
+  const hasPath = address.kind === 'http' && address.segments.length > 0;
+  if (!address.hasSecrets && !hasPath) return text;
   const url = new URL(text);
   const [before, after] = [credentialsOf(url) === null ? '' : `${HIDDEN}@`, url.search === '' ? '' : `?${HIDDEN}`];
-  return `${url.protocol}//${before}${url.host}${url.pathname}${after}`;
+  return `${url.protocol}//${before}${url.host}${hasPath ? `/${HIDDEN}` : url.pathname}${after}`;
 }
 
 /** Parses an entry of `--feed-allow`. Throws an Error that names what was expected and what was found. */

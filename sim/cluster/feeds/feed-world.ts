@@ -44,7 +44,9 @@ export class FeedWorld {
    * name.
    */
   add(shape: FeedShape): OperatedFeed {
-    const address = `${shape.hasFiles ? '' : 'https://receiver.invalid'}/${shape.name}-${this.#feeds.size + 1}`;
+    const name = `${shape.name}-${this.#feeds.size + 1}`;
+    // A status hides the path of a URL, so the host identifies the feed.
+    const address = shape.hasFiles ? `/${name}` : `https://${name}.invalid`;
     const feed = new OperatedFeed({ ...this.#options, shape, address, receiver: this.receivers.at(address) });
     this.#feeds.set(address, feed);
     return feed;

@@ -13,11 +13,11 @@ const MAX_SHOWN_ENTRIES = 5;
 export class AllowList {
   /** The longest path comes first. */
   readonly #entries: readonly SinkAddress[];
-  /** As the operator wrote them. An entry has no secrets. */
-  readonly #written: readonly string[];
+  /** An entry may be the whole URL of a webhook, with its secret path. */
+  readonly #shown: readonly string[];
 
   constructor(entries: readonly string[]) {
-    this.#written = entries;
+    this.#shown = entries.map(shownAddress);
     this.#entries = entries.map((entry) => parseAllowed(entry)).sort((a, b) => b.segments.length - a.segments.length);
   }
 
@@ -39,9 +39,9 @@ export class AllowList {
 
   /** Lists the entries, so that the user can spot a near miss such as `localhost` for `127.0.0.1`. */
   #listed(): string {
-    if (this.#written.length === 0) return '';
-    const more = this.#written.length - MAX_SHOWN_ENTRIES;
-    return `. It names ${this.#written.slice(0, MAX_SHOWN_ENTRIES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+    if (this.#shown.length === 0) return '';
+    const more = this.#shown.length - MAX_SHOWN_ENTRIES;
+    return `. It names ${this.#shown.slice(0, MAX_SHOWN_ENTRIES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Identity } from '../../database/access/identity.js';
 import { errorOrThrow } from '../../base/errors.js';
 import type { FeedJson } from '../../base/feed-json.js';
+import { shownAddress } from '../../base/sink-address.js';
 import type { Revision } from '../../base/times.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.js';
@@ -31,6 +32,8 @@ export interface FeedCounters {
 
 /** An idle watch advances in steps. An idle feed reports no lag unless its last step is older than this. */
 const IDLE_STEP_MS = 3000;
+/** An error that an earlier release has stored begins with the webhook's URL, including its path. */
+const URL_IN_ERROR = /^https?:\/\/\S+?(?=:? )/gi;
 
 /** Without a report from the job owner, the status and the lag are based on the stored checkpoint. */
 export function feedStatusOf(
@@ -50,7 +53,7 @@ export function feedStatusOf(
     state: halt?.state ?? (error === null ? 'running' : 'retrying'),
     revision: position.stateFrom === null ? position.revision : 0,
     lagSeconds: isCurrent ? 0 : Math.round(behindMs / 100) / 10,
-    ...(error !== null && { error }),
+    ...(error !== null && { error: error.replaceAll(URL_IN_ERROR, shownAddress) }),
     ...(halt === null && report?.failedBatch && { failedBatch: report.failedBatch }),
     run,
     prefix,

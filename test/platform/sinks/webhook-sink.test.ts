@@ -91,11 +91,11 @@ test('a retry has the same id and a new timestamp; the old secret signs too unti
   assert.equal(second['webhook-signature'], expected);
 });
 
-test('the credentials and the query of the URL are sent, and no error shows them or the answer', async (t) => {
+test('the credentials, the path and the query of the URL are sent, and no error shows them or the answer', async (t) => {
   const { url, port, received } = await startReceiver(t, (response) => response.writeHead(500, UNSHOWN).end(UNSHOWN));
   const sink = openSink(t, hook(`http://me:${UNSHOWN}%40@127.0.0.1:${port}/hook?key=${UNSHOWN}`));
   const { message, isGone, retryAfterMs: pauseMs } = await failureOf(sink.send(BODY));
-  const shown = `${url.replace('//', '//(hidden)@')}/hook?(hidden)`;
+  const shown = `${url.replace('//', '//(hidden)@')}/(hidden)?(hidden)`;
   assert.deepEqual([message, isGone, pauseMs], [`${shown}: the webhook responded with status 500`, false, null]);
   assert.equal(received[0]!.url, `/hook?key=${UNSHOWN}`);
   assert.equal(received[0]!.headers['authorization'], `Basic ${btoa(`me:${UNSHOWN}@`)}`);

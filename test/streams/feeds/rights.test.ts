@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { AccessChange } from '../../../src/database/access/auth-config.js';
 import type { Identity } from '../../../src/database/access/identity.js';
-import { shownTo } from '../../../src/streams/feeds/status.js';
+import type { Feed } from '../../../src/streams/feeds/definition.js';
+import { feedStatusOf, shownTo } from '../../../src/streams/feeds/status.js';
 import { FeedWorld, sinkOf } from './feed-world.js';
 
 const ROLE = { name: 'shop', allow: [{ prefix: 'shop/', rights: ['read'] }, { cluster: ['feeds'] }] } as const;
@@ -84,4 +85,11 @@ test('only a reader of the prefix sees the keys of a failed batch, and another u
   assert.deepEqual(shownTo(root, status).failedBatch!.keys, ['private']);
   assert.doesNotMatch(JSON.stringify(shownTo(ann, status)), /private/);
   await assert.rejects(world.run(world.feeds.skip(ann, 'f', status.failedBatch!.id)), { code: 'forbidden' });
+});
+
+test("a stored error does not show the webhook's path", () => {
+  const halt = { state: 'paused', error: 'https://hooks.example/unshown: the webhook responded with status 410' };
+  const feed = { name: 'f', run: 1, prefix: '', filter: null, sink: sinkOf('unshown'), halt, from: 1 };
+  const { error } = feedStatusOf(feed as unknown as Feed, [], null, 1);
+  assert.equal(error, 'https://hooks.example/(hidden): the webhook responded with status 410');
 });

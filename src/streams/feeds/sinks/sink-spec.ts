@@ -153,7 +153,7 @@ function urlOf(json: Json, before: { url: string } | null, kind: SinkAddress['ki
   const url = requiredText(json, 'url');
   if (before !== null && url === shownAddress(before.url)) return before.url;
   if (url.includes(HIDDEN))
-    throw wrong('.url', 'the whole URL, with its credentials and its query', `"${HIDDEN}" in it`);
+    throw wrong('.url', 'the whole URL, with its credentials, path and query', `"${HIDDEN}" in it`);
   if (parseSinkAddress(url)?.kind !== kind) throw wrong('.url', expected, quoted(url));
   return url;
 }

@@ -130,7 +130,7 @@ test('a filter keeps every digit, and a prefix stays one line', async () => {
   await done(`create exact --filter ${filter} --keys-only --to ${hook}/exact`, {}, ['--prefix', 'a\x1b[2J\n\t']);
   assert.ok((await done('show exact -o json')).includes(`"filter":${filter}`));
   assert.ok((await done('show exact')).includes(` ${filter}\n`));
-  for (const words of ['list', 'list -o raw']) assert.match(await done(words), /^exact\b.*a·\[2J··.*\/exact$/m);
+  for (const words of ['list', 'list -o raw']) assert.match(await done(words), /^exact\b.*a·\[2J··.*\/\(hidden\)$/m);
 });
 
 test('a feed begins with the state, pauses, goes on, and replays from a revision or a time', async () => {

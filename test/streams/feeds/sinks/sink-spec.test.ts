@@ -42,7 +42,15 @@ test('the shown form has no secret, and sent back it keeps them all', () => {
   const cases = [
     [
       { ...HOOK, url: 'https://me:unshown@h.example/a?k=unshown' },
-      { ...HOOK, url: 'https://(hidden)@h.example/a?(hidden)' },
+      { ...HOOK, url: 'https://(hidden)@h.example/(hidden)?(hidden)' },
+    ],
+    [
+      { ...HOOK, url: 'https://h.example/unshown/' },
+      { ...HOOK, url: 'https://h.example/(hidden)' },
+    ],
+    [
+      { ...HOOK, url: 'https://h.example/' },
+      { ...HOOK, url: 'https://h.example/' },
     ],
     [
       { ...NATS, url: 'tls://unshown@bus.example:1' },

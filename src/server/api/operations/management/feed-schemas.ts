@@ -17,7 +17,7 @@ const headers: Schema = {
 const SINK: Schema = {
   description:
     "the destination of the feed's changes; in responses, " +
-    'the signing secret and any credentials or query string in the URL are hidden',
+    'the signing secret and any credentials, path or query string in the URL are hidden',
   examples: [{ type: 'webhook', url: 'https://hooks.example/cairn' }],
   oneOf: [
     object({ type: { const: 'webhook' }, url: string, secret: { ...string, writeOnly: true }, headers }, [
@@ -153,7 +153,9 @@ export const FEED_LIST = object(
     items: array(FEED),
     allowed: {
       ...array(string),
-      description: "the URLs, S3 prefixes and folders to which feeds may deliver, from this node's --feed-allow",
+      description:
+        "the URLs, S3 prefixes and folders to which feeds may deliver, from this node's --feed-allow; " +
+        'only administrators see the paths of URLs',
     },
     needsUpgrade: { ...boolean, description: 'true if the cluster version is too low for feeds' },
   },

@@ -6,6 +6,7 @@ import { timestampAtTime, type StoreTimes } from '../../http/request/query.js';
 import { startedWithout } from '../../../../base/errors.js';
 import { timeToMs, type Revision } from '../../../../base/times.js';
 import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
+import { shownAddress } from '../../../../base/sink-address.js';
 import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
 import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
@@ -216,8 +217,10 @@ function optionalFlag(members: JsonMembers, name: string): boolean | undefined {
 
 async function listText(call: JsonCall, feeds: FeedCalls): Promise<string> {
   const items = (await feeds.list()).map((feed) => feedText(call, feed));
+  // An entry of --feed-allow may be the whole URL of another user's webhook.
+  const allowed = call.exchange.identity?.clusterRefusal('admin') ? feeds.allowed.map(shownAddress) : feeds.allowed;
   const upgrade = feeds.isAvailable ? '' : ',"needsUpgrade":true';
-  return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(feeds.allowed)}${upgrade}}`;
+  return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(allowed)}${upgrade}}`;
 }
 
 /** The filter is inserted as its original text, so numbers keep every digit. Line breaks in JSON are white space. */
