@@ -25,7 +25,7 @@ export function newClient({ endpoint, tls }: StartMessage, token: Token): Shared
     clientName: PLUGIN_CLIENT_NAME,
     token,
   };
-  if (tls === null) return new NodeClient(options);
+  if (tls === null) return new NodeClient({ ...options, tls: false });
   const { caFile, serverName } = tls;
   const reload = (): { ca: string } => ({ ca: decodeAsciiFormat(readFileSync(caFile), caFile) });
   const trust = {

@@ -22,6 +22,11 @@ export function isLoopback(name: string): boolean {
   return name === 'localhost' || name === '[::1]' || /^127(?:\.\d+){3}$|^\[::ffff:7f[\da-f]{2}:/.test(name);
 }
 
+/** The first of these `host:port` addresses that is on another machine. A malformed address is skipped. */
+export function firstRemote(addresses: readonly string[]): string | undefined {
+  return addresses.find((address) => hostName(address) !== '' && !isLoopback(hostName(address)));
+}
+
 /** Whether the host is the wildcard address. A node can listen there, but a client cannot connect to it. */
 export function isAllAddresses(host: string): boolean {
   return host === '0.0.0.0' || host === '::';

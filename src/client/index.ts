@@ -6,6 +6,7 @@
  * await cairn.put('user:1', { name: 'Ada' });
  * await cairn.close();
  */
+import { firstRemote } from '../base/host-name.js';
 import { NodeClock } from '../platform/node-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';
@@ -21,6 +22,7 @@ export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError if the options are invalid. */
   constructor(options: ClientOptions<Token>) {
     checkMembers(options, CALL_OPTIONS.client, 'options');
+    refusePlainToken(options);
     // A client that waits before it connects again must keep the process alive.
     const clock = new NodeClock({ keepsAlive: true });
     super(options, {
@@ -37,6 +39,14 @@ export class CairnClient extends BinaryClient {
 }
 
 shareAcrossCopies({ CairnClient });
+
+/** A program that forgets `tls` would send its token as plain text, before a node could object. */
+function refusePlainToken({ endpoints, token, tls }: ClientOptions<Token>): void {
+  const remote = token && tls === undefined ? firstRemote(endpoints) : undefined;
+  if (remote === undefined) return;
+  const remedy = 'set options.tls, or `tls: false` if the cluster has no TLS and you trust the network';
+  throw invalid('invalid_request', `options.token would go to ${remote} as plain text; ${remedy}`);
+}
 
 function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls'> {
   if (tls === false) return {};

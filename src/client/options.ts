@@ -20,7 +20,8 @@ export interface ClientOptions<GivenToken extends Token = any> {
   readonly token?: GivenToken;
   /**
    * Connects with TLS. `true` trusts the certificate authorities that Node.js trusts. A node's certificate must name
-   * the host of its endpoint, or `serverName`.
+   * the host of its endpoint, or `serverName`. With a `token` and an endpoint on another machine, this option is
+   * required, and `false` sends the token as plain text.
    */
   readonly tls?: boolean | TlsFiles;
   /** The name of this client in the logs of nodes. */

@@ -211,3 +211,13 @@ test('the adapters for Keyv and unstorage pass the token on', async (t) => {
   await driver.setItem('a', 'x');
   assert.deepEqual([await keyv.get('a'), await driver.getItem('a')], ['"x"', 'x']);
 });
+
+test('a token goes to another machine without TLS only if the program says so', async () => {
+  const remote = { endpoints: ['localhost:9090', 'db.invalid:9090'] };
+  const refused = { name: 'InvalidRequestError', message: /db\.invalid:9090 as plain text.*tls: false/ };
+  for (const token of ['t', () => 't']) assert.throws(() => new CairnClient({ ...remote, token }), refused);
+  const local = { endpoints: ['[::1]:9090'], token: 't' };
+  for (const options of [remote, local, { ...remote, token: 't', tls: false }, { ...remote, token: 't', tls: true }]) {
+    await new CairnClient(options).close();
+  }
+});

@@ -1,7 +1,9 @@
 import type { Command } from 'commander';
-import type { ClientOptions, TlsFiles } from '../../client/options.js';
+import { firstRemote } from '../../base/host-name.js';
+import type { ClientOptions, TlsFiles, Token } from '../../client/options.js';
 import { rereader } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
+import type { ConnectionOptions } from './connection-options.js';
 import { addTrustOptions, connectionOption, readPem, trustOf, type TlsOptions } from './fetch-node.js';
 
 export interface ClientTlsOptions extends TlsOptions {
@@ -18,6 +20,17 @@ export function addClientTlsOptions(command: Command): Command {
       ),
     )
     .addOption(connectionOption('--tls-key <file>', 'private key for --tls-cert').env('CAIRN_CLIENT_KEY'));
+}
+
+/** Where a client connects, and with which credentials. Throws a UsageError if others could read the token. */
+export function clientAccess(options: ConnectionOptions): Pick<ClientOptions<Token>, 'endpoints' | 'token' | 'tls'> {
+  const { token, isPlain } = options;
+  const endpoints = options.endpoints.split(',').map((endpoint) => endpoint.trim());
+  const { tls = false } = clientTls(options);
+  const remote = token && tls === false && isPlain !== true ? firstRemote(endpoints) : undefined;
+  if (remote === undefined) return { endpoints, tls, ...(token !== undefined && { token }) };
+  const text = 'pass --tls-ca, or others could read the token in transit';
+  throw new UsageError(`${remote}: ${text}; for a node without TLS pass --url http://HOST:8080 instead of --endpoints`);
 }
 
 /** Throws a UsageError. */

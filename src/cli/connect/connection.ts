@@ -3,7 +3,7 @@ import { clockStepsOf } from '../../client/clock-steps.js';
 import { useClockSteps } from '../terminal/cluster-times.js';
 import { demandRevision } from '../../client/bulk.js';
 import { CairnClient, UnavailableError } from '../../client/index.js';
-import { clientTls } from './client-tls.js';
+import { clientAccess } from './client-tls.js';
 import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
 import { nodeUrl } from './call-http.js';
 import type { ConnectionOptions } from './connection-options.js';
@@ -29,11 +29,9 @@ const TIMEOUT_MS = 500;
  * answers.
  */
 export async function withClient<T>(options: ClientOptions, work: (client: CairnClient) => Promise<T>): Promise<T> {
-  const endpoints = options.endpoints.split(',').map((endpoint) => endpoint.trim());
+  const access = clientAccess(options);
   const client = new CairnClient({
-    endpoints,
-    ...(options.token === undefined ? {} : { token: options.token }),
-    ...clientTls(options),
+    ...access,
     ...(options.consistency === undefined ? {} : { consistency: options.consistency }),
     clientName: 'cairn-cli',
     deadlineMs: options.timeoutMs,
@@ -43,7 +41,7 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
   });
   if (options.minRevision !== undefined) demandRevision(client, options.minRevision);
   try {
-    await connect(client, endpoints, options);
+    await connect(client, access.endpoints, options);
     useClockSteps(clockStepsOf(client));
     return await work(client);
   } finally {

@@ -183,4 +183,5 @@ function takeScheme(command: Command, { where }: Target, { protocol }: URL): voi
     throw new UsageError(`${where}: the TLS options require https://, not http://`);
   }
   for (const option of TLS_OPTIONS) command.setOptionValue(option, undefined);
+  command.setOptionValue('isPlain', true);
 }

@@ -10,6 +10,8 @@ import { warn, type Terminal } from '../terminal/output.js';
 export interface AccessOptions extends TlsOptions {
   /** The addresses in the cluster map do not reach the nodes from here. `takeTarget` sets this option. */
   readonly isMapped?: boolean;
+  /** The user has chosen plain text, with a URL that begins with http://. `takeTarget` sets this option. */
+  readonly isPlain?: boolean;
   /** `takeToken` sets it. A token from a file is a function, which returns the current token. */
   readonly token?: Token;
 }

@@ -58,7 +58,12 @@ export class Pair {
 
   /** Runs the step beside one watch, which must tell each transfer once. Returns how many it has told. */
   async watched(step: () => Promise<void>): Promise<number> {
-    const client = new CairnClient({ endpoints: this.#endpoints, token: this.#tokens.teller, deadlineMs: TIMEOUT_MS });
+    const client = new CairnClient({
+      endpoints: this.#endpoints,
+      token: this.#tokens.teller,
+      deadlineMs: TIMEOUT_MS,
+      tls: false,
+    });
     const told = new Map<string, number>();
     const watch = async (): Promise<void> => {
       for await (const { type, key, revision } of client.watch({ prefix: RECEIPT_PREFIX, initial: true })) {

@@ -64,7 +64,7 @@ export class Region {
 
   /** Runs `work` with a client that knows only this cluster. */
   async withClient<Result>(token: string, work: (client: CairnClient) => Promise<Result>): Promise<Result> {
-    const client = new CairnClient({ endpoints: this.endpoints, token, deadlineMs: TIMEOUT_MS });
+    const client = new CairnClient({ endpoints: this.endpoints, token, deadlineMs: TIMEOUT_MS, tls: false });
     try {
       return await work(client);
     } finally {

@@ -35,7 +35,7 @@ export class Tellers {
 
   /** Transfers money with a new client while `step` runs. Each transfer has ended when this resolves. */
   async during<Result>(endpoints: string[], token: string, step: () => Promise<Result>): Promise<Result> {
-    const client = new CairnClient({ endpoints, token });
+    const client = new CairnClient({ endpoints, token, tls: false });
     this.#isRunning = true;
     try {
       const working = Promise.all(Array.from({ length: this.#count }, () => this.#work(client)));

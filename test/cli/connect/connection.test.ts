@@ -3,6 +3,8 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { loadConfig } from '../../../src/server/config/load.js';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
+import { startInProcess } from '../../integration/node-in-process.js';
 import { runCli } from '../run-cli.js';
 
 test('when nobody listens, that is told with the address and what to check', async () => {
@@ -51,4 +53,21 @@ test('a --tls-ca that can not be read is wrong usage for each port', async () =>
     const empty = await runCli([...words, '--tls-ca='], 'password');
     assert.deepEqual([empty.code, /--tls-ca: expected a file/.test(empty.err)], [2, true], empty.err);
   }
+});
+
+test('a token goes to the client port of another machine without TLS only after a URL with http://', async (t) => {
+  const node = await startInProcess(temporaryDirectory(t), ['--partitions', '1', '--allow-host', '0.0.0.0']);
+  afterwards(t, () => node.stop());
+  await until('the node is ready', () => node.isReady);
+  // The wildcard address is no loopback address, but it leads to this node.
+  const endpoints = ['--endpoints', `0.0.0.0:${node.clientPort}`];
+  const token = { CAIRN_TOKEN: 'a.b.c' };
+  for (const words of [['put', 'a', '1'], ['bench']]) {
+    const { code, err } = await runCli([...words, ...endpoints], '', token);
+    assert.equal(code, 2, err);
+    assert.match(err, /pass --tls-ca, or others could read the token.*--url http:/);
+  }
+  assert.equal((await runCli(['put', 'a', '1', ...endpoints])).code, 0);
+  const chosen = await runCli(['put', 'a', '1', '--url', `http://0.0.0.0:${node.httpPort}`], '', token);
+  assert.equal(chosen.code, 0, chosen.err);
 });

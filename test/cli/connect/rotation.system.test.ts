@@ -172,7 +172,7 @@ test('a running command does not take the token of a context that has moved to a
 
 test("an import reads etcd's password again for each login", async (t) => {
   const fromPasswordFile = fileWith(t, 'first');
-  const { login } = await readSourceAccess(terminalWith(), { from: 'a:1', fromUser: 'root', fromPasswordFile });
+  const { login } = await readSourceAccess(terminalWith(), { from: 'http://a:1', fromUser: 'root', fromPasswordFile });
   writeFileSync(fromPasswordFile, 'second\n');
   assert.equal(login()?.password, 'second');
 });

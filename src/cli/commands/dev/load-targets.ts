@@ -1,7 +1,7 @@
 import { Agent, request } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { CairnClient } from '../../../client/index.js';
-import { clientTls, type ClientTlsOptions } from '../../connect/client-tls.js';
+import { clientAccess, type ClientTlsOptions } from '../../connect/client-tls.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { currentToken, httpsTrust, NO_CLIENT_CERTIFICATE } from '../../connect/fetch-node.js';
@@ -19,9 +19,7 @@ export interface LoadTarget {
 export function binaryTargets(options: ConnectionOptions & { readonly connections: number }): LoadTarget[] {
   return Array.from({ length: options.connections }, () => {
     const client = new CairnClient({
-      endpoints: options.endpoints.split(',').map((endpoint) => endpoint.trim()),
-      ...(options.token === undefined ? {} : { token: options.token }),
-      ...clientTls(options),
+      ...clientAccess(options),
       clientName: 'cairn-bench',
       deadlineMs: options.timeoutMs,
       maxAttempts: 1,

@@ -1,6 +1,7 @@
 import { createSecureContext, type ConnectionOptions } from 'node:tls';
 import type { Command } from 'commander';
 import { rereader } from '../../../../platform/disk/user-text.js';
+import { firstRemote } from '../../../../base/host-name.js';
 import { readPasswordFile } from '../../../../platform/secrets/password-file.js';
 import { readPem } from '../../../connect/fetch-node.js';
 import { messageOf, UsageError } from '../../../exit-code.js';
@@ -43,13 +44,20 @@ export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): 
     throw new UsageError('pass --from with the URL of the etcd to import, or --abort to cancel an unfinished import');
   // A password may contain a comma, so this check precedes any error that quotes a part of the list.
   if (from.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
-  const urls = from.split(',').map((text) => parseUrl(text.trim(), (fromCa ?? fromCert) !== undefined));
+  const addresses = from.split(',').map((text) => text.trim());
+  const hasTls = (fromCa ?? fromCert) !== undefined;
+  const urls = addresses.map((text) => parseUrl(text, hasTls));
   const tls = rereader([fromCa, fromCert, flags.fromKey], readTls(flags), () => readTls(flags));
   if (name === undefined) {
     if (fromPasswordFile !== undefined) throw new UsageError('--from-password-file requires --from-user');
     return { urls, tls, login: () => null };
   }
   if (name.includes(':')) throw new UsageError(`--from-user: expected a name without a password; ${NO_PASSWORD}`);
+  // An address with a scheme has chosen for or against TLS.
+  const remote = hasTls ? undefined : firstRemote(addresses.filter((address) => !address.includes('://')));
+  if (remote !== undefined) {
+    throw new UsageError(`--from: expected https://${remote}, or http://${remote} to send the password without TLS`);
+  }
   const { text } = await readCurrentPassword(terminal, fromPasswordFile, `Password of ${name} in etcd`);
   const file = fromPasswordFile ?? '-';
   const password = file === '-' ? () => text : rereader([file], text, () => readPasswordFile(file, 'the password'));

@@ -14,8 +14,8 @@ function read(flags: SourceFlags): Promise<SourceAccess> {
 }
 
 test('--from takes several addresses, and the password comes from standard input', async () => {
-  const { urls, login } = await read({ from: 'a:1, https://b:2/', fromUser: 'root' });
-  assert.deepEqual([urls, login()], [['http://a:1', 'https://b:2/'], { name: 'root', password: 'secret' }]);
+  const { urls, login } = await read({ from: 'localhost:1, https://b:2/', fromUser: 'root' });
+  assert.deepEqual([urls, login()], [['http://localhost:1', 'https://b:2/'], { name: 'root', password: 'secret' }]);
 });
 
 test('a wrong option of the source is named, and a password in an argument is not repeated', async () => {
@@ -25,6 +25,7 @@ test('a wrong option of the source is named, and a password in an argument is no
     [{ from: 'snapshots/etcd.db' }, /expected a URL/],
     [{ from: 'http://root:secret@a:1' }, /without a login(?!.*secret)/],
     [{ from: 'a:1', fromUser: 'root:secret' }, /without a password(?!.*secret)/],
+    [{ from: 'localhost:1,a:1', fromUser: 'ann' }, /http:\/\/a:1 to send the password without TLS/],
     [{ from: 'a:1', fromPasswordFile: '-' }, /--from-user/],
     [{ from: 'http://a:1', fromCa: noPem }, /require an https URL/],
     [{ from: 'a:1', fromCert: noPem }, /must be given together/],
