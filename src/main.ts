@@ -192,6 +192,8 @@ export async function startNode(
       servedRequests: () => metrics.traffic.series,
       access: {
         isForced: !config.insecure && !isOpen && isReachable(config),
+        // A mirror has its users from its source, which also decides whether they need tokens.
+        expectsUsers: (adminPassword !== undefined || foreignKeys !== null) && config.mirrorFrom.length === 0,
         createsAdministrator: adminPassword !== undefined,
         maxAgeMs: config.authMaxAgeMs,
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
@@ -412,7 +414,7 @@ function adminPasswordOf({ adminPasswordFile }: Config): string | undefined {
 async function mirrorFromOf(config: Config): Promise<NodeOptions['mirrorFrom']> {
   const { mirrorFrom: endpoints, mirrorPrefixes, standby, mirrorMaxStalenessMs: maxStalenessMs } = config;
   if (endpoints.length === 0) return undefined;
-  const access = await openSourceAccess(config.mirrorTokenFile, config.mirrorCa);
+  const access = await openSourceAccess(config.mirrorTokenFile, config.mirrorCa, config.insecure);
   return {
     endpoints,
     ...access,

@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { CairnError } from '../../base/errors.js';
+import { plainTokenProblem } from '../../base/plain-token.js';
 import { NetworkError, type Connection, type Network } from '../../ports/network.js';
 import { NodeNetwork } from './node-network.js';
 import { loadTokenFile } from '../secrets/token-file.js';
@@ -17,16 +18,23 @@ export interface SourceAccess {
 }
 
 /** A file is '' if it is not given. Rejects with `configuration` if one can't be used now. */
-export async function openSourceAccess(tokenFile: string, caFile: string): Promise<SourceAccess> {
+export async function openSourceAccess(tokenFile: string, caFile: string, isInsecure = false): Promise<SourceAccess> {
   const token = async (): Promise<string> => (tokenFile === '' ? '' : loadTokenFile(tokenFile, '--mirror-token-file'));
   try {
     await token();
-    return {
-      token,
-      network: caFile === '' ? new NodeNetwork() : new SourceNetwork(caFile, { ca: await loadCa(caFile) }),
-    };
+    if (caFile !== '') return { token, network: new SourceNetwork(caFile, { ca: await loadCa(caFile) }) };
+    return { token, network: tokenFile === '' || isInsecure ? new NodeNetwork() : new LoopbackNetwork() };
   } catch (error) {
     throw new CairnError('configuration', (error as Error).message, { cause: error });
+  }
+}
+
+/** Keeps a token without TLS on this machine. The source may name other hosts than those of --mirror-from. */
+class LoopbackNetwork extends NodeNetwork {
+  override async connect(host: string, port: number): Promise<Connection> {
+    const problem = plainTokenProblem(host);
+    if (problem !== null) throw new NetworkError('UNKNOWN', problem);
+    return super.connect(host, port);
   }
 }
 

@@ -6,11 +6,13 @@ import { checkConfig } from './checks.js';
 import { readConfigFile, type ConfigFile, type FileValues } from './config-file.js';
 import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.js';
 import { chooseReading } from './earlier-reading.js';
-import { EDGE_SIZES, edgePartitions, isEdge, plainTokenWarning } from './mirror.js';
+import { EDGE_SIZES, edgePartitions, isEdge } from './mirror.js';
 import type { OptionDefinition } from './option-definition.js';
 import {
   environmentName,
+  lettersOf,
   nearestOption,
+  nearMisses,
   readEnvironment,
   type Environment,
   type ReadEnvironment,
@@ -47,6 +49,7 @@ export function loadConfig(sources: ConfigSources): Config {
   const fileValues = file === null ? {} : valuesOfFile(file, fileName!, sources, environment);
   refuseUnknown(Object.keys(sources.flags), '');
   refuseUnknown(Object.keys(fileValues), `${fileName}: `);
+  refuseNearMisses(sources, fileValues);
   const sizes = defaultSizes(sources.machine ?? LARGE_MACHINE);
   const values: Partial<Record<OptionName, unknown>> = {};
   const edgeSizes: { [Name in keyof typeof EDGE_SIZES | 'scanWorkers']?: number } = {};
@@ -127,8 +130,7 @@ export function ignoredVariables(environment: Environment): Pick<ReadEnvironment
 export function configWarnings(config: Config, environment: Environment): string[] {
   const { values } = readEnvironment(environment, FLAGS);
   const foreign = OPTION_NAMES.map((name) => foreignValue(OPTIONS[name], values));
-  const ofMirror = config.insecure ? null : plainTokenWarning(config);
-  const warnings = [...foreign, ...config.corsOrigins.map(originWarning), ofMirror, etcdHistoryWarning(config)];
+  const warnings = [...foreign, ...config.corsOrigins.map(originWarning), etcdHistoryWarning(config)];
   return warnings.filter((warning) => warning !== null);
 }
 
@@ -148,6 +150,27 @@ function foreignValue(option: OptionDefinition, values: ReadEnvironment['values'
   } catch {
     // Without the value, which may be a URL with a password.
     return `${environmentName(option.flag)} is ignored: its value is not valid for --${option.flag}`;
+  }
+}
+
+/**
+ * A node must not start without an option that a misspelt variable was meant to set. If the option is set anyway, the
+ * variable probably serves a script, as CAIRN_ENCRYPTION_KEY may serve --encryption-key-command.
+ */
+function refuseNearMisses({ flags, environment, file }: ConfigSources, fileValues: FileValues): void {
+  const { ignored, values } = readEnvironment(environment, FLAGS);
+  const given: ConfigSources['flags'] = { ...flags, config: file };
+  for (const variable of ignored) {
+    const meant = nearMisses(variable, [...FLAGS, 'config']);
+    const isSet = (flag: string): boolean => {
+      if (given[flag] !== undefined) return true;
+      // The image sets CAIRN_DATA_DIR, and CAIRN_DATADIR can only be meant to override it.
+      if (lettersOf(variable) === lettersOf(environmentName(flag))) return false;
+      return values.has(flag) || flag in fileValues || (flag === 'config' && Boolean(environment['CAIRN_CONFIG']));
+    };
+    if (meant.length === 0 || meant.some(isSet)) continue;
+    const problem = `unknown variable ${variable}; did you mean ${meant.map(environmentName).join(' or ')}?`;
+    throw new CairnError('configuration', `${problem} Correct its name, or unset it for this node`);
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { commaList } from '../../base/comma-list.js';
 import { CairnError } from '../../base/errors.js';
-import { hostName, isLoopback } from '../../base/host-name.js';
+import { plainTokenProblem } from '../../base/plain-token.js';
 import { parseAddresses } from '../../replication/cluster/members/members.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
@@ -29,6 +29,8 @@ export interface MirrorConfig {
   readonly mirrorCa: string;
   readonly mirrorMaxStalenessMs: number;
   readonly standby: string;
+  readonly insecure: boolean;
+  readonly dataDir: string;
 }
 
 export function isEdge({ mirrorFrom, standby }: Pick<MirrorConfig, 'mirrorFrom' | 'standby'>): boolean {
@@ -81,13 +83,12 @@ export function checkMirror(config: MirrorConfig): void {
     const problem = 'set only one of them: a standby follows all keys, and an edge follows some prefixes';
     throw new CairnError('configuration', `--standby and --mirror-prefix: ${problem}`);
   }
-}
-
-/** The warning if the token would cross the network as plain text, else null. */
-export function plainTokenWarning({ mirrorFrom, mirrorTokenFile, mirrorCa }: MirrorConfig): string | null {
-  const far = mirrorFrom.find(({ host }) => !isLoopback(hostName(host)));
-  if (far === undefined || mirrorTokenFile === '' || mirrorCa !== '') return null;
-  return `the token of --mirror-token-file goes to ${far.host} without TLS; --mirror-ca turns it on`;
+  // A node that has data must start and serve it. Its connections to the source fail with the same message.
+  if (!given['mirror-token-file'] || given['mirror-ca'] || config.insecure || storedIdentity(config.dataDir)) return;
+  for (const { host } of config.mirrorFrom) {
+    const problem = plainTokenProblem(host);
+    if (problem !== null) throw new CairnError('configuration', problem);
+  }
 }
 
 /**

@@ -31,6 +31,12 @@ const SERVICE_NAME = /_SERVICE_(?:HOST|PORT(?:_.+)?)$|_PORT_\d+_(?:TCP|UDP|SCTP)
 const SERVICE_VALUE = /^(?:tcp|udp|sctp):\/\//;
 /** A misspelt name may have this share of wrong letters. */
 const MAX_WRONG = 1 / 3;
+/** A near miss stops a node, so it must be closer than a name that only gets a hint. */
+const MAX_WRONG_OF_NEAR_MISS = 1 / 5;
+/** Endings that only name the kind of a value. People omit them, add them and mix them up. */
+const KIND_OF_VALUE = /(?:file|path|mb|ms|(?<=data)dir(?:ectory)?)$/;
+/** A Docker link to the container "cairn" copies its variables, as in CAIRN_ENV_CAIRN_DATA_DIR. */
+const OF_LINKED_CONTAINER = /_ENV_/;
 
 export function environmentName(flag: string): string {
   return PREFIX + flag.replaceAll('-', '_').toUpperCase();
@@ -49,10 +55,7 @@ export function mayNameOptions(environment: Environment): boolean {
 export interface ReadEnvironment {
   /** The options of a node that it sets, by flag. */
   readonly values: ReadonlyMap<string, string>;
-  /**
-   * The CAIRN_ variables that are no options. Other programs may own them, so they never stop a
-   * command.
-   */
+  /** The CAIRN_ variables that are no options. Other programs may own them, so only a near miss stops a node. */
   readonly ignored: readonly string[];
   /** A "did you mean" hint for each ignored variable that is close to an option of any command. */
   readonly hints: readonly string[];
@@ -77,6 +80,30 @@ export function readEnvironment(environment: Environment, flags: readonly string
     if (nearest !== null) hints.push(`${variable}: did you mean ${environmentName(nearest)}?`);
   }
   return { values, ignored, hints };
+}
+
+/** The flags that an unknown variable is almost certainly meant for. */
+export function nearMisses(variable: string, flags: readonly string[]): string[] {
+  if (OF_LINKED_CONTAINER.test(variable)) return [];
+  const written = lettersOf(variable);
+  // Nothing else would reveal that a node stores plain text, so any mention of encryption counts.
+  if (written.includes('crypt')) return flags.filter((flag) => flag.includes('crypt'));
+  const stemOf = (letters: string): string => letters.replace(KIND_OF_VALUE, '');
+  return flags.filter((flag) => {
+    const known = lettersOf(environmentName(flag));
+    return isTypo(written, known) || isTypo(stemOf(written), stemOf(known));
+  });
+}
+
+/** The name of a variable in lower case, without its prefix and its separators. */
+export function lettersOf(variable: string): string {
+  return variable.slice(PREFIX.length).toLowerCase().replaceAll(/[_-]/g, '');
+}
+
+/** Whether few letters are wrong, or letters or words are only swapped. */
+function isTypo(written: string, known: string): boolean {
+  const sorted = (letters: string): string => Buffer.from(letters).sort().join();
+  return editDistance(written, known) <= MAX_WRONG_OF_NEAR_MISS * known.length || sorted(written) === sorted(known);
 }
 
 /** The flag most like `name`, or null. `name` is a flag, or a variable without its prefix. */

@@ -420,14 +420,14 @@ export const OPTIONS = {
     defaultText: 'false',
     help:
       'allow listening on addresses other than loopback without TLS and authentication; ' +
-      'anyone who can reach a port can then use it',
+      'anyone who can reach a port can then use it. A mirror may then also send its token without TLS',
     parse: trueOrFalse,
     isSwitch: true,
   },
   adminPasswordFile: optionalFile(
     'admin-password-file',
     'instead of `cairn init`: if the cluster has no users, ' +
-      'create the administrator "admin" with the password in this file',
+      'create the administrator "admin" with the password in this file, and turn authentication on',
   ),
   authMaxAgeMs: {
     flag: 'auth-max-age',
@@ -440,7 +440,8 @@ export const OPTIONS = {
   },
   jwtKeys: optionalFile(
     'jwt-keys',
-    'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience',
+    'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience. ' +
+      'Turns authentication on in a cluster that has no users yet',
     '<file|url>',
   ),
   jwtIssuer: optionalText('jwt-issuer', 'required "iss" claim of tokens that --jwt-keys verifies', '<issuer>'),

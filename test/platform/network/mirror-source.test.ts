@@ -54,3 +54,17 @@ test('only the authority that is in the file at the time of a connection is trus
   (await network.connect('127.0.0.1', port)).destroy();
   await assert.rejects(network.connect('127.0.0.1', await listenAs('db.example')), /altnames/);
 });
+
+test('without TLS, a mirror with a token connects to another machine only with --insecure', async (t) => {
+  const file = join(temporaryDirectory(t), 'token');
+  writeFileSync(file, 'token');
+  const listener = await new NodeNetwork().listen('127.0.0.1', 0, (connection) => connection.end());
+  t.after(() => listener.close());
+  // The wildcard address is no loopback address, but it leads to this listener.
+  const connect = async (host: string, tokenFile: string, isInsecure: boolean): Promise<void> =>
+    (await (await openSourceAccess(tokenFile, '', isInsecure)).network.connect(host, listener.port)).end();
+  await assert.rejects(connect('0.0.0.0', file, false), /as plain text.*--mirror-ca/);
+  await connect('0.0.0.0', file, true);
+  await connect('0.0.0.0', '', false);
+  await connect('127.0.0.1', file, false);
+});

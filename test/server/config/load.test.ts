@@ -71,13 +71,44 @@ test('a wrong value is refused with its source, what was expected and what was f
 });
 
 test('variables of other programs and of Kubernetes do not stop a start', () => {
-  const others = { CAIRN_HTP_PORT: '1', CAIRN_PORT: '1', CAIRN_HTTP_SERVER: 'http://cairn:8080' };
+  const others = { CAIRN_PORT: '1', CAIRN_HTTP_SERVER: 'http://cairn:8080' };
   const config = loadConfig({ flags: {}, environment: others });
   assert.deepEqual(config, loadConfig({ flags: {}, environment: {} }));
   assert.match(configWarnings(config, others).join(), /^CAIRN_HTTP_SERVER is ignored/);
   assert.equal(loadConfig({ flags: {}, environment: { CAIRN_HTTP_SERVER: 'node' } }).httpServer, 'node');
   const environment = { CAIRN_HTTP_PORT: 'tcp://10.0.0.1:8080', CAIRN_PORT: 'tcp://10.0.0.1:8080' };
   assert.equal(loadConfig({ flags: {}, environment }).httpPort, 8080);
+});
+
+test('a variable that is a near miss of an option stops the start, and its value is not shown', () => {
+  const meant = {
+    ENCRYPTION_KEYFILE: 'ENCRYPTION_KEY_FILE',
+    ENCRYPTION_KEY: 'ENCRYPTION_KEY_FILE',
+    ENCRYPT: 'ENCRYPTION_KEY_FILE',
+    ENCRIPTION_KEY_FILE: 'ENCRYPTION_KEY_FILE',
+    ADMIN_PASSWORD: 'ADMIN_PASSWORD_FILE',
+    AUDIT_LOG_PATH: 'AUDIT_LOG',
+    CONFIG_FILE: 'CONFIG',
+    DATA_DIRECTORY: 'DATA_DIR',
+    HTP_PORT: 'HTTP_PORT',
+    MIRROR_PREFIXES: 'MIRROR_PREFIX',
+    STANBDY: 'STANDBY',
+  };
+  for (const [written, option] of Object.entries(meant)) {
+    const message = refusal({}, { [`CAIRN_${written}`]: 'unshown' });
+    assert.match(message, new RegExp(`^unknown variable CAIRN_${written}; did you mean CAIRN_${option}\\b`));
+    assert.doesNotMatch(message, /unshown/);
+  }
+  assert.match(refusal({}, { CAIRN_DATADIR: '/mnt', CAIRN_DATA_DIR: '/data' }), /CAIRN_DATADIR/);
+});
+
+test('a variable that only resembles an option, or that serves one, does not stop the start', () => {
+  const names = `PORT HOME VERSION IMAGE NAME NODE DATE PASSWORD USER TLS SERVER CLUSTER_ID CLIENT_ID HOST_PORT GRPC_PORT
+    CONFIG_DIR PLUGIN_DIR LOG_FILE ENDPOINT SERVICE_HOST ENCRYPTION_SERVICE_PORT ENV_CAIRN_ENCRYPTION_KEY_FILE`;
+  for (const name of names.split(/\s+/)) loadConfig({ flags: {}, environment: { [`CAIRN_${name}`]: '1' } });
+  const command = { CAIRN_ENCRYPTION_KEY: 'k', CAIRN_ENCRYPTION_KEY_COMMAND: 'printenv CAIRN_ENCRYPTION_KEY' };
+  loadConfig({ flags: {}, environment: { ...command, CAIRN_NODE_IP: '10.0.0.1', CAIRN_NODE_ID: 'n1' } });
+  loadConfig({ flags: { 'data-dir': '/mnt' }, environment: { CAIRN_DATADIR: '/mnt' } });
 });
 
 test('the management port may have the number of another port if it has another address', () => {

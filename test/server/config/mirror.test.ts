@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { IDENTITY_FILE } from '../../../src/replication/cluster/members/node-identity.js';
-import { configWarnings, loadConfig } from '../../../src/server/config/load.js';
+import { loadConfig } from '../../../src/server/config/load.js';
 import type { Config } from '../../../src/server/config/options.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
 
@@ -77,10 +77,15 @@ test('wrong options of a mirror are refused with their cause', () => {
   for (const [flags, message] of refusals) assert.throws(() => load(flags), { code: 'configuration', message });
 });
 
-test('a token that would cross the network without TLS gets a warning', () => {
-  const warnings = (flags: Record<string, string>): string[] =>
-    configWarnings(load({ ...FROM, 'mirror-token-file': 't', ...flags }), {});
-  assert.match(warnings({}).join(), /goes to eu1 without TLS/);
-  assert.deepEqual(warnings({ 'mirror-ca': 'ca.crt' }), []);
-  assert.deepEqual(warnings({ 'mirror-from': 'localhost:9090' }), []);
+test('a new mirror whose token would cross the network without TLS starts only with --insecure', (t) => {
+  const flags = { ...FROM, 'mirror-token-file': 't' };
+  const refused = { code: 'configuration', message: /would go to eu1 as plain text.*--mirror-ca.*--insecure/ };
+  assert.throws(() => load(flags), refused);
+  assert.throws(() => load({ ...flags, 'mirror-from': 'localhost:9090,eu1:9090' }), refused);
+  load({ ...flags, 'mirror-ca': 'ca.crt' });
+  load({ ...flags, insecure: 'true' });
+  load({ ...flags, 'mirror-from': 'localhost:9090,[::1]:9090' });
+  const directory = temporaryDirectory(t);
+  writeFileSync(join(directory, IDENTITY_FILE), '{"partitions":1}');
+  load({ ...flags, 'data-dir': directory });
 });
