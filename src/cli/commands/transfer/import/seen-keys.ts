@@ -45,7 +45,10 @@ export class SeenKeys {
       if (slots[at] === first && slots[at + 1] === second) return slots[at + 2]!;
     }
     if (newLine === 0) return null;
-    slots.set([first, second, newLine], slot * SLOT_WORDS);
+    const at = slot * SLOT_WORDS;
+    slots[at] = first;
+    slots[at + 1] = second;
+    slots[at + 2] = newLine;
     this.#room--;
     return null;
   }
