@@ -68,13 +68,10 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
 
   /** Skips white space. Returns the next byte, which stays unread, or END. Throws at a control character. */
   async peek(): Promise<number> {
-    do {
-      if (!this.#skipSpace()) continue;
-      const byte = this.#chunk[this.#at]!;
-      if (byte > SPACE) return byte;
-      throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}. ${DAMAGED}`);
-    } while (await this.#refill());
-    return END;
+    while (!this.#skipSpace()) if (!(await this.#refill())) return END;
+    const byte = this.#chunk[this.#at]!;
+    if (byte > SPACE) return byte;
+    throw this.error(this.line, `expected JSON, found the byte 0x${byte.toString(16)}. ${DAMAGED}`);
   }
 
   /**
