@@ -40,9 +40,12 @@ const RESERVED_SHARE = 1 / 8;
 /** Stalled clients that together hold less of the budget are not the reason why work waits. */
 const MAX_STALLED_SHARE = 1 / 8;
 const MAX_OVERCOMMIT = 2;
-/** A write is in memory as the body, the command, the log entry, and rows of a memtable. */
-const COPIES_OF_REQUEST = 4;
-/** Request bodies keep this part of the budget and of their queue, however little memory the process has left. */
+/**
+ * A write is in memory as the body, the command, the log entry, and rows of a memtable. A page is built in a buffer that
+ * doubles, which leaves as much garbage, and is then copied for a slow client.
+ */
+const COPIES_OF_MESSAGE = 4;
+/** Large messages keep this part of the budget and of its queue, however little memory the process has left. */
 const MIN_USABLE_SHARE = 1 / 4;
 /** A waiting request holds its first bytes. A node with more memory lets a larger burst wait, up to this size. */
 const MAX_QUEUED_REQUEST_BYTES = 256 << 20;
@@ -161,7 +164,7 @@ export class MemoryBudget {
   readonly #smallWaiters = new Map<MemoryShare, Waiter>();
   readonly #transfers = new Map<MemoryShare, Transfer>();
   readonly #bytes: Record<Pool, number> = { smallRequests: 0, smallOthers: 0, large: 0 };
-  #maxLargeRequestBytes = Infinity;
+  #maxLargeBytes = Infinity;
   #evictionTimer: Timer | null = null;
   #turnTimer: Timer | null = null;
   /** Advances only while memory is scarce. */
@@ -192,7 +195,7 @@ export class MemoryBudget {
 
   /** For a large response that is written in the same step, and gets a share only if its client is slow. */
   hasRoom(bytes: number): boolean {
-    return this.#bytes.large + bytes <= this.maxBytes * (1 - RESERVED_SHARE);
+    return this.#bytes.large + bytes <= Math.min(this.#maxLargeBytes, this.maxBytes * (1 - RESERVED_SHARE));
   }
 
   /** Returns the error for a finished response that cannot wait, if the budget is overcommitted too far. */
@@ -207,12 +210,12 @@ export class MemoryBudget {
 
   /**
    * Reports the memory that the process has left. The allocator may retain so much that the usual limits do not fit any
-   * more. Fewer request bodies are then admitted and queued.
+   * more. Fewer large messages are then admitted, and fewer request bodies are queued.
    */
   setHeadroom(bytes: number): void {
-    this.#maxLargeRequestBytes = Math.max(MIN_USABLE_SHARE * this.maxBytes, bytes / COPIES_OF_REQUEST);
+    this.#maxLargeBytes = Math.max(MIN_USABLE_SHARE * this.maxBytes, bytes / COPIES_OF_MESSAGE);
     // A burst fills the queue before its bytes arrive, and the admitted writes need memory too.
-    const queueShare = bytes / COPIES_OF_REQUEST / queuedRequestBytes(this.maxBytes);
+    const queueShare = bytes / COPIES_OF_MESSAGE / queuedRequestBytes(this.maxBytes);
     this.queues.request.usableShare = Math.max(MIN_USABLE_SHARE, Math.min(1, queueShare));
   }
 
@@ -309,7 +312,7 @@ export class MemoryBudget {
     const pool = poolOf(share.stage, bytes);
     if (pool !== 'large' && this.#bytesAfter(pool, share, bytes) <= reserve) return true;
     const largeBytes = this.#bytesAfter('large', share, bytes);
-    if (pool === 'large' && share.stage === 'request' && largeBytes > this.#maxLargeRequestBytes) return false;
+    if (pool === 'large' && largeBytes > this.#maxLargeBytes) return false;
     const smallRequests = Math.max(reserve, this.#bytesAfter('smallRequests', share, bytes));
     const smallOthers = Math.max(reserve, this.#bytesAfter('smallOthers', share, bytes));
     return smallRequests + smallOthers + largeBytes <= this.maxBytes;

@@ -80,6 +80,22 @@ test('a process near its memory limit admits and queues fewer request bodies, un
   ]);
 });
 
+test('a process near its limit holds fewer large responses and lists of changes, but as many small ones', () => {
+  const granted = (stage: 'response' | 'changes', headroomMb: number, bytes: number): number => {
+    const budget = new MemoryBudget(16 * MIB, new ManualClock());
+    budget.setHeadroom(headroomMb * MIB);
+    return Array.from({ length: 200 }, () => budget.share(stage)).filter((share) => share.tryGrow(bytes)).length;
+  };
+  for (const stage of ['response', 'changes'] as const) {
+    // One of the shares has the overdraft.
+    assert.deepEqual(
+      [100, 32, 0].map((headroomMb) => granted(stage, headroomMb, 2 * MIB)),
+      [8, 5, 3],
+    );
+    assert.equal(granted(stage, 0, 64 << 10), 200);
+  }
+});
+
 test('small shares pass while large shares wait', () => {
   const { budget, inside } = exhausted();
   inside.resize(20 * MIB);
