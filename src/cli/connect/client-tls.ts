@@ -3,7 +3,7 @@ import { firstRemote } from '../../base/host-name.js';
 import type { ClientOptions, TlsFiles, Token } from '../../client/options.js';
 import { rereader } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
-import type { ConnectionOptions } from './connection-options.js';
+import type { AccessOptions } from './token-option.js';
 import { addTrustOptions, connectionOption, readPem, trustOf, type TlsOptions } from './fetch-node.js';
 
 export interface ClientTlsOptions extends TlsOptions {
@@ -23,7 +23,9 @@ export function addClientTlsOptions(command: Command): Command {
 }
 
 /** Where a client connects, and with which credentials. Throws a UsageError if others could read the token. */
-export function clientAccess(options: ConnectionOptions): Pick<ClientOptions<Token>, 'endpoints' | 'token' | 'tls'> {
+export function clientAccess(
+  options: AccessOptions & ClientTlsOptions & { readonly endpoints: string },
+): Pick<ClientOptions<Token>, 'endpoints' | 'token' | 'tls'> {
   const { token, isPlain } = options;
   const endpoints = options.endpoints.split(',').map((endpoint) => endpoint.trim());
   const { tls = false } = clientTls(options);
