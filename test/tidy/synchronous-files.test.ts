@@ -51,6 +51,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'server/config/earlier-reading',
     'server/node/claim-identity',
     'server/node/discover-options',
+    'server/node/integrity/directory-wait',
     'server/node/integrity/scrub',
     'server/node/local-node',
     'server/node/node',
