@@ -157,7 +157,7 @@ export interface Backup extends SseSettings {
   readonly warning?: string;
 }
 
-/** The nodes take missing members from their defaults and their environment. */
+/** The nodes take missing members from the running backup, or else from their defaults and their environment. */
 export interface BackupPlan extends SseSettings {
   readonly address: string;
   readonly keep?: string | undefined;
