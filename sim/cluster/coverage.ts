@@ -199,6 +199,7 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'crashes amid a copy',
       'planned promotions',
       'planned promotions back',
+      'retries after a planned promotion',
       'promotions asked again after a crash',
       'forced promotions',
       'forced promotions back',

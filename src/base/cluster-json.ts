@@ -25,6 +25,8 @@ export interface ClusterStatus {
   readonly zones?: ZoneStatus;
   /** Absent before release 0.5.0. */
   readonly splits?: SplitStatus;
+  /** This cluster was promoted, and has no backup although its old source had one. */
+  readonly lacksBackup?: true;
 }
 
 export interface NodeEntry {

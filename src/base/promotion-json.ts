@@ -13,4 +13,10 @@ export interface PromotionJson {
   readonly firstRevision: Revision;
   /** Partitions that may have changes above `revision`, because no replica had their history. Usually absent. */
   readonly inexactPartitions?: readonly number[];
+  /** The old source had a backup, and this cluster has none. */
+  readonly lacksBackup?: true;
 }
+
+export const NO_BACKUP: string =
+  'no backup runs: this cluster was promoted, and the backup of its old source does not continue here. ' +
+  'Run `cairn backup start` with a new backup target, or `cairn backup stop` to do without a backup';

@@ -100,7 +100,10 @@ export const MIRROR_ROWS: Rows<SimTrial> = {
   ),
   'peer MIRROR_UNDO': consisting('fenced', 'peer MIRROR_ROWS (after a promotion)'),
 
-  ...reads('mirror.', ['follow']),
+  // An inherited record never changes, so a late copy stores the same row again.
+  ...reads('peer ', ['MIRROR_RECORDS']),
+
+  ...reads('mirror.', ['follow', 'records']),
   // A heartbeat is not repeated, but replaced by the next. The source stores what a standby has reached.
   'mirror.beat': consisting('exactly once', 'peer SETTING'),
   'mirror.write': once(forwardedWrite),

@@ -3,6 +3,7 @@ import { revisionToMs } from '../../../src/base/times.js';
 import { MARK } from '../../checkers/encrypted-disks.js';
 import { COLORS, type ReadMode } from './clients.js';
 import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.js';
+import { Retries } from './retries.js';
 import type { Site } from './site.js';
 import { UserChanges } from './user-changes.js';
 import { Watcher } from './watcher.js';
@@ -14,6 +15,7 @@ const READERS = ['stale', 'stale', 'linearizable', 'bound'] as const;
 const HOT_KEYS = 3;
 const FIRST_BATCH = 10;
 const INDEX_TIMEOUT_MS = 1500;
+const RETRY_PAUSE_MS = 400;
 
 export interface MirrorWorkloadShape {
   /** The number of keys under each prefix. */
@@ -77,10 +79,12 @@ export class MirrorWorkload {
       new Watcher(world, world.clients, world.prefixes, false),
       new Watcher(world, world.clients, ['a/'], true),
     ];
+    const retries = new Retries(world, this.#prng.fork());
     await Promise.all([
       ...Array.from({ length: WRITERS }, (_, i) =>
         this.#repeat(() => this.#write(i === 0 ? this.#anySite(0.7) : world.source)),
       ),
+      this.#repeat(() => this.#sendOrRepeat(retries), RETRY_PAUSE_MS),
       ...READERS.map((kind) => this.#repeat(() => this.#read(kind))),
       ...watchers.map((watcher) =>
         this.#repeat(() => watcher.watch(this.#anySite(0.8), this.#prng.between(300, 4000))),
@@ -126,6 +130,16 @@ export class MirrorWorkload {
     const writes = keys.map((key) => (prng.chance(0.25) ? { key, value: null } : this.#putOf(key)));
     const answer = await this.#world.writers.write(site, form, writes);
     if (answer !== null && answer.revision > 0) this.#revisions.push(answer.revision);
+  }
+
+  #sendOrRepeat(retries: Retries): Promise<void> {
+    const site = this.#anySite(0.3);
+    if (this.#prng.chance(0.5)) return retries.repeat(site);
+    const form = this.#prng.pick<WriteForm>(['single', 'batch', 'txn']);
+    const keys = this.#someKeys(this.#world.prefixes, form === 'single' ? 1 : 4);
+    // A put that expires at once changes nothing, and a session does not record its first attempt.
+    const puts = keys.map((key) => ({ key, value: this.#putOf(key).value }));
+    return retries.send(site, form, puts);
   }
 
   #putOf(key: string): KeyWrite {

@@ -85,6 +85,8 @@ export class MirrorWorld implements ClientWorld {
   readonly edge: Site | null = null;
   /** A world has at most one rewind, and never both a rewind and a forced promotion. */
   rewind: Rewind | null = null;
+  /** A forced promotion or a rewind has begun. */
+  mayLoseWrites = false;
   /** Is called when the source is down, before it loses its branch. */
   onRewind: () => void = () => {};
   readonly #isStandby: boolean;

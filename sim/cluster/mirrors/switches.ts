@@ -74,6 +74,7 @@ export async function switchOver(world: MirrorWorld, switches: readonly Switch[]
   const beganMs = scheduler.nowMs;
   for (const planned of switches) {
     await scheduler.sleep(Math.max(0, beganMs + planned.atMs - scheduler.nowMs));
+    world.mayLoseWrites ||= planned.fault !== 'planned-promotion';
     if (planned.fault === 'rewind') await rewind(world, planned);
     else if (planned.fault === 'forced-promotion') await loseSource(world, planned);
     else await promote(world, false);

@@ -2,7 +2,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { Answer, Command } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import type { AnsweredWrite } from '../../checkers/mirrors/mirrors.js';
-import { putOf, write } from '../../writing.js';
+import { putOf, write, type WriteTarget } from '../../writing.js';
 import type { Clients, ClientWorld } from './clients.js';
 import type { Site } from './site.js';
 
@@ -31,11 +31,16 @@ export class Writers {
   }
 
   /** The keys must differ. Resolves with null if the outcome is a refusal or unknown. */
-  write(site: Site, form: WriteForm, writes: readonly KeyWrite[]): Promise<Answer | null> {
+  write(
+    site: Site,
+    form: WriteForm,
+    writes: readonly KeyWrite[],
+    named = (target: WriteTarget): WriteTarget => target,
+  ): Promise<Answer | null> {
     return this.#clients.ask(site, async ({ service, mirror }) => {
       const isForwarded = mirror.status().role !== 'source';
       const begin = { standpoint: mirror.role.state, invokedMs: this.#world.scheduler.nowMs };
-      const answer = await write(service, commandOf(form, writes, service.partitionCount));
+      const answer = await write(named(service), commandOf(form, writes, service.partitionCount));
       if (answer instanceof CairnError) throw answer;
       this.#world.reached.count(`${form} write ${isForwarded ? 'through a mirror' : 'at a source'}`);
       this.#note(form, writes, answer, begin);
@@ -55,7 +60,7 @@ export class Writers {
   }
 }
 
-function commandOf(form: WriteForm, writes: readonly KeyWrite[], partitions: number): Command {
+export function commandOf(form: WriteForm, writes: readonly KeyWrite[], partitions: number): Command {
   const operations = writes.map(({ key, value, ...expiry }) =>
     value === null
       ? ({ kind: 'delete', key: hashKey(Buffer.from(key), partitions), condition: null } as const)

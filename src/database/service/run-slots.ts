@@ -9,7 +9,7 @@
 // has begun to match behind the position, so a repeated run would report such keys as patched.
 //
 // A run id has the form REVISION-RANDOM-CHECKSUM: the revision of its dry run, and a checksum of its patch and
-// its *origin*. The origin names the cluster and its last promotion, because a standby does not get the records.
+// its *origin*. The origin names the cluster and its last promotion, because a forced promotion loses records.
 
 import { createHash } from 'node:crypto';
 import { invalidRequest } from '../../base/errors.js';

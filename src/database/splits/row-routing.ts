@@ -25,6 +25,8 @@ import { PROGRESS_PARTITION_AT } from '../index-catalog/index-progress.js';
 import {
   FIRST_WRITE_PREFIX,
   firstWritePartitionOf,
+  INHERITED_NAME_AT,
+  INHERITED_PREFIX,
   RECORD_COUNTS,
   RESERVATION_COUNTS,
   RESERVATION_PREFIX,
@@ -92,9 +94,12 @@ export class ChildRouter implements RowRouter {
     if (hasPrefix(row, FIRST_WRITE_PREFIX)) return firstWritePartitionOf(row.key, row.keyStart, this.#layout);
     // A child counts only the records that it writes itself.
     if (COUNT_PREFIXES.some((prefix) => hasPrefix(row, prefix))) return NO_CHILD;
-    if (!hasPrefix(row, RESERVATION_PREFIX)) return ALL_CHILDREN;
-    const { length } = RESERVATION_PREFIX;
-    return reservationPartitionOf(xxHash32(row.key, row.keyStart + length, row.keyLength - length), this.#layout);
+    if (hasPrefix(row, INHERITED_PREFIX)) return this.#childOfName(row, INHERITED_NAME_AT);
+    return hasPrefix(row, RESERVATION_PREFIX) ? this.#childOfName(row, RESERVATION_PREFIX.length) : ALL_CHILDREN;
+  }
+
+  #childOfName({ key, keyStart, keyLength }: RoutedRow, nameAt: number): number {
+    return reservationPartitionOf(xxHash32(key, keyStart + nameAt, keyLength - nameAt), this.#layout);
   }
 
   #partitionOf(bytes: Uint8Array, start: number, length: number): number {

@@ -97,6 +97,8 @@ export class Writer {
   readonly limits: WriteLimits;
   /** On a mirror, the refusal of all work that would change users' keys anew. Open intents are still resolved. */
   readOnly: CairnError | null = null;
+  /** On a source with standbys: returns the refusal of such work while a standby may have replaced the source. */
+  hold: (() => CairnError | null) | null = null;
   readonly #host: GroupHost;
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -275,7 +277,8 @@ export class Writer {
 
   /** Returns the revision of the entry, if the work may be evaluated now. */
   #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
-    if (this.readOnly !== null && changesUserKeysAnew(work)) return this.readOnly;
+    const closed = this.readOnly ?? this.hold?.() ?? null;
+    if (closed !== null && changesUserKeysAnew(work)) return closed;
     if (!this.#host.proposing.hasRoom(group) && addsData(work)) return onlyDeletes();
     const locks = this.#locks;
     const unread = locks.refusal(group);

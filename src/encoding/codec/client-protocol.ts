@@ -7,7 +7,7 @@ import { cairn } from './generated/client.js';
 /** Names and limits of the client protocol (proto/README.md). */
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
-export const PROTOCOL_MINOR = 16;
+export const PROTOCOL_MINOR = 17;
 /** The last minor version whose nodes ignore sessions, and therefore do not deduplicate retried writes. */
 export const MINOR_WITHOUT_SESSIONS = 4;
 /** The first minor version that supports queries and filtered watches. */

@@ -150,9 +150,9 @@ export class Settings {
     if (refusal !== null) throw refusal;
   }
 
-  /** `Setting.current` of a setting that is open. */
+  /** `Setting.current` of a setting, or null if this node was opened without that setting's feature. */
   current<T extends Versioned>({ name }: SettingDefinition<T>): T | null {
-    return this.#byName.get(name)!.current as T | null;
+    return (this.#byName.get(name)?.current ?? null) as T | null;
   }
 
   /** Does what `Setting.copy` does, for a setting that is open. */

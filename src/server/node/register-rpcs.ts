@@ -38,6 +38,7 @@ export interface RpcHandlers extends ClusterContext, Pick<Reads, 'localGets' | '
   readonly watches: Watches;
   readonly splits: Pick<Splits, 'status' | 'hasFixedCount' | 'space'>;
   readonly access: Access;
+  readonly mirror: { readonly lacksBackup: boolean };
   readonly activity: ClientActivity;
   readonly maxValueBytes: number;
 }
@@ -95,6 +96,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
       membership.zones,
       splits,
       access.known.tokensInUse,
+      handlers.mirror.lacksBackup,
     ),
   );
 }

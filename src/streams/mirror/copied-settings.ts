@@ -34,6 +34,7 @@ import {
 } from '../../database/schemas/copied-schemas.js';
 import { SCHEMA_SET, type SchemaSet } from '../../database/schemas/schema-set.js';
 import type { Schemas } from '../../database/schemas/schemas.js';
+import { BACKUP_PLAN } from '../backup/plan.js';
 
 export interface CopiedSettingsOptions {
   readonly access: Pick<Access, 'latest' | 'newKey'>;
@@ -56,12 +57,14 @@ interface Copy {
   readonly clockSteps?: ClockSteps;
   /** The exporting node encrypts its data directory. */
   readonly isEncrypted?: true;
+  /** A backup is set up at the source. Only a standby is told. */
+  readonly hasBackup?: true;
   /** Absent if the source runs a release before 0.9.0. */
   readonly clusterVersion?: number | undefined;
 }
 
 /** What a mirror needs for its warnings. */
-export type SourceFacts = Pick<Copy, 'isEncrypted' | 'clusterVersion'>;
+export type SourceFacts = Pick<Copy, 'isEncrypted' | 'hasBackup' | 'clusterVersion'>;
 
 /** The part of the source's users and schemas that a mirror may receive. */
 export interface ExportedSettings {
@@ -75,6 +78,7 @@ interface CachedExport extends ExportedSettings {
   readonly set: SchemaSet | null;
   readonly clockSteps: ClockSteps | undefined;
   readonly clusterVersion: number | undefined;
+  readonly hasBackup: boolean;
 }
 
 export const PLAIN_COPY: string =
@@ -120,19 +124,21 @@ export class CopiedSettings {
     const clockSteps = settings.current(CLOCK_STEPS)?.steps;
     const cached = this.#exports.get(isStandby);
     const clusterVersion = this.clusterVersionHere;
+    const hasBackup = isStandby && Boolean(settings.current(BACKUP_PLAN)?.address);
     const isCurrent = cached?.config === config && cached.set === set && cached.clockSteps === clockSteps;
-    if (isCurrent && cached.clusterVersion === clusterVersion) return cached;
+    if (isCurrent && cached.clusterVersion === clusterVersion && cached.hasBackup === hasBackup) return cached;
     const copy: Copy = {
       access: config && exportAccess(config, clusterId, isStandby),
       ...compatibleSchemas(exportSchemas(set)),
       ...(clockSteps && { clockSteps }),
       ...((encryptionKeys?.writingId ?? PLAIN) !== PLAIN && { isEncrypted: true }),
+      ...(hasBackup && { hasBackup }),
       clusterVersion,
     };
     const text = JSON.stringify(copy);
     // Epochs would not do as a tag, because two sources may have different settings at the same epochs.
     const tag = createHash('sha256').update(text).digest('base64url').slice(0, 22);
-    const exported = { config, set, clockSteps, clusterVersion, tag, json: () => text };
+    const exported = { config, set, clockSteps, clusterVersion, hasBackup, tag, json: () => text };
     this.#exports.set(isStandby, exported);
     return exported;
   }

@@ -41,6 +41,7 @@ import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
 import { Forwarding } from './forwarding.js';
 import type { Role } from './role.js';
+import { InheritedRetries } from './standby/inherited-retries.js';
 import { servedPrefixes } from './state.js';
 import type { MirrorContext } from './context.js';
 
@@ -55,6 +56,7 @@ export class MirrorService implements Service {
   readonly #context: MirrorContext;
   readonly #routed: RoutedService;
   readonly #role: Role;
+  readonly #inherited: InheritedRetries;
   readonly #maxStalenessMs: number;
   readonly #found = new RecordView();
   #triedPartition = 0;
@@ -65,6 +67,7 @@ export class MirrorService implements Service {
     this.#context = context;
     this.#routed = context.routed;
     this.#role = context.role;
+    this.#inherited = new InheritedRetries(context);
     this.forwarding = new Forwarding(context);
     this.#maxStalenessMs = context.mirrorFrom?.maxStalenessMs ?? Infinity;
   }
@@ -241,7 +244,9 @@ export class MirrorService implements Service {
   }
 
   write(command: Command, done: Done): void {
-    if (this.#role.isSource) return this.#routed.write(command, done);
+    if (this.#role.isSource) {
+      return (this.#inherited.mayHaveRecord(command) ? this.#inherited : this.#routed).write(command, done);
+    }
     if (!this.#role.isKnown) {
       const own = ownCommand(command);
       return void this.#role.latest().then(

@@ -3,9 +3,10 @@
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { MirrorStateName, MirrorStatusJson } from '../../base/mirror-json.js';
-import type { PromotionJson } from '../../base/promotion-json.js';
+import { NO_BACKUP, type PromotionJson } from '../../base/promotion-json.js';
 import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
 import type { Timer } from '../../ports/clock.js';
+import { BACKUP_PLAN } from '../backup/plan.js';
 import { Contact } from './contact.js';
 import { CopiedSettings, PLAIN_COPY } from './copied-settings.js';
 import { SourceReplicator } from './source-replicator.js';
@@ -17,6 +18,8 @@ import { PrefixChanger } from './prefix-changer.js';
 import type { Role } from './role.js';
 import { Staleness } from './staleness.js';
 import { Source } from './source.js';
+import { LivenessCheck } from './standby/liveness-check.js';
+import { RecordStore } from './standby/record-store.js';
 import { SourceCheck } from './standby/source-check.js';
 import { isSealing } from './standby/stages.js';
 import { Switchover } from './standby/switchover.js';
@@ -54,14 +57,23 @@ export class Mirror {
     const link =
       mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId, () => role.state.sourceMembers);
     const partitions = new Partitions(options);
-    const context = { ...options, link, partitions, staleness, copied: new CopiedSettings(options) };
+    const idempotencyRecords = new RecordStore(options);
+    const context = {
+      ...options,
+      link,
+      partitions,
+      idempotencyRecords,
+      staleness,
+      copied: new CopiedSettings(options),
+    };
     this.#context = context;
     this.role = role;
     this.link = link;
     this.partitions = partitions;
     this.#contact = new Contact(context, () => this.#replicatorHere());
-    this.#switchover = new Switchover(context, () => this.#replicator?.running.sendHeartbeat());
-    role.jobHold = this.#sourceCheck = new SourceCheck(context);
+    const liveness = new LivenessCheck(context, () => !role.isSource || this.#sourceCheck.writeRefusal() !== null);
+    this.#switchover = new Switchover(context, liveness, () => this.#replicator?.running.sendHeartbeat());
+    role.jobHold = this.#sourceCheck = new SourceCheck(context, liveness);
     options.standbys.onChanged = () => this.#sourceCheck.reconcile(this.#isRunning);
     const restartReplicator = (): void => {
       this.#stopReplicator();
@@ -115,8 +127,17 @@ export class Mirror {
   }
 
   /** Makes this standby the source. Rejects with `mirror_refused` if nothing was changed. */
-  promote({ force }: { readonly force: boolean }): Promise<PromotionJson> {
-    return this.#switchover.promote(force);
+  async promote({ force }: { readonly force: boolean }): Promise<PromotionJson> {
+    const promotion = await this.#switchover.promote(force);
+    return { ...promotion, ...(this.lacksBackup && { lacksBackup: true }) };
+  }
+
+  /** The former source had a backup, and nobody has started or stopped a backup here since the promotion. */
+  get lacksBackup(): boolean {
+    const { promotion } = this.role.state;
+    const plan = this.#context.settings.current(BACKUP_PLAN);
+    if (promotion?.stage !== 'done' || promotion.backupEpoch === undefined) return false;
+    return plan === null || (plan.address === '' && plan.epoch === promotion.backupEpoch);
   }
 
   /** Releases the retention hold of a standby. Rejects with `name_not_found`. */
@@ -135,6 +156,7 @@ export class Mirror {
       this.#sourceCheck.replacement,
       this.#prefixChanger.warning,
       plainCopy,
+      this.lacksBackup ? NO_BACKUP : null,
       this.#growthWarning,
       this.#versionWarning,
     ];

@@ -1,7 +1,7 @@
 // The replicator runs on one node, but the leader of a partition may be on any node. This file has both ends of the RPC
 // that carries rows to those leaders. The RPC is idempotent, so it is retried until the request timeout.
 
-import { readUint32, writeUint32, copyBytes } from '../../base/bytes.js';
+import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
@@ -17,7 +17,7 @@ import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { OpenRecords } from '../../database/transactions/open-records.js';
 import type { Writer } from '../../database/writes/writer.js';
 import { ApplyStep, checkRows, type Application } from './apply-step.js';
-import { byPartition, NO_ROWS, openRows, RowList } from './row-list.js';
+import { byPartition, NO_ROWS, openRows, RowList, withRows } from './row-list.js';
 import { keyName } from '../../database/commands/key.js';
 import { TOMBSTONE_RECORD } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
@@ -56,24 +56,9 @@ export interface Applied {
   readonly entryRevision: Revision;
 }
 
-const HEAD = jsonCodec<Omit<RowsRequest, 'rows'>>('a request with rows of a source');
-
-/** A request is the length of its head, u32 little endian, the head as JSON, and the rows. */
 const MIRROR_ROWS: Rpc<RowsRequest, Applied> = {
   number: peerWire.Rpc.MIRROR_ROWS,
-  request: {
-    encode({ rows, ...fields }) {
-      const head = HEAD.encode(fields);
-      const bytes = Buffer.concat([new Uint8Array(4), head, rows]);
-      writeUint32(bytes, 0, head.length);
-      return bytes;
-    },
-    decode(bytes) {
-      const rowsStart = 4 + readUint32(bytes, 0);
-      // The rows are copied, because they outlive the frame's buffer.
-      return { ...HEAD.decode(bytes.subarray(4, rowsStart)), rows: Buffer.from(bytes.subarray(rowsStart)) };
-    },
-  },
+  request: withRows('a request with rows of a source'),
   response: jsonCodec('the index of applied rows'),
 };
 

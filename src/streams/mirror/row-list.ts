@@ -2,10 +2,12 @@
 // (replication/groups/rows.ts). Each row has its own revision, and its record as it is stored. In a copy, a row without
 // a record says that the key has a value that the mirror has already.
 
+import { readUint32, writeUint32 } from '../../base/bytes.js';
 import { xxHash32 } from '../../base/hash.js';
 import { partitionOf } from '../../base/placement.js';
 import type { Revision } from '../../base/times.js';
 import { OWN_HEAD_BYTES, RowReader, writeOwnHead } from '../../replication/groups/rows.js';
+import { jsonCodec, type Codec } from '../../replication/peers/rpc.js';
 
 const FIRST_BYTES = 1024;
 export const NO_ROWS: Uint8Array = new Uint8Array(0);
@@ -39,6 +41,25 @@ export class RowList {
 
 export function openRows(bytes: Uint8Array): RowReader {
   return new RowReader().open(bytes, 0, bytes.length, 0);
+}
+
+/** Encodes a message as the length of its head, u32 little endian, its other fields as JSON, and its rows. */
+export function withRows<T extends { readonly rows: Uint8Array }>(expected: string): Codec<T> {
+  const json = jsonCodec<Omit<T, 'rows'>>(expected);
+  return {
+    encode({ rows, ...fields }) {
+      const head = json.encode(fields);
+      const bytes = Buffer.concat([new Uint8Array(4), head, rows]);
+      writeUint32(bytes, 0, head.length);
+      return bytes;
+    },
+    decode(bytes) {
+      const rowsStart = 4 + readUint32(bytes, 0);
+      // The rows are copied, because they outlive the frame's buffer.
+      const rows: Uint8Array = Buffer.from(bytes.subarray(rowsStart));
+      return { ...json.decode(bytes.subarray(4, rowsStart)), rows } as T;
+    },
+  };
 }
 
 function joined(lists: readonly Uint8Array[]): Uint8Array {

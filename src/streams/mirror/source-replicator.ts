@@ -278,9 +278,10 @@ class Session {
   async #adoptSettings(json: string): Promise<void> {
     const { role, copied } = this.#context;
     const isCurrent = (): boolean => this.#isCurrent(role.state);
-    const { isEncrypted, clusterVersion } = await copied.adopt(json, role.state.isStandby, isCurrent);
-    if (isEncrypted === role.state.isSourceEncrypted && clusterVersion === role.state.sourceVersion) return;
-    const facts = { isSourceEncrypted: isEncrypted, sourceVersion: clusterVersion };
+    const { isEncrypted, hasBackup, clusterVersion } = await copied.adopt(json, role.state.isStandby, isCurrent);
+    const { isSourceEncrypted, sourceHasBackup, sourceVersion } = role.state;
+    if (isEncrypted === isSourceEncrypted && hasBackup === sourceHasBackup && clusterVersion === sourceVersion) return;
+    const facts = { isSourceEncrypted: isEncrypted, sourceHasBackup: hasBackup, sourceVersion: clusterVersion };
     await role.setting.change((state) => (isCurrent() ? { ...state!, ...facts } : null));
   }
 

@@ -119,6 +119,18 @@ export class Source {
     return this.#fences.answer(caller, fence);
   }
 
+  /** Lists a page of idempotency records for a standby that is about to be promoted. */
+  async records(caller: MirrorCaller, fields: NonNullable<MirrorFields['records']>): Promise<MirrorAnswer> {
+    const { host, idempotencyRecords } = this.#context;
+    if (caller.standby === '') throw invalidRequest('only a standby may list idempotency records');
+    if (!this.#isFencedFor(caller.standby, caller.historyId)) await this.mustHaveHistory(caller);
+    const partitions = host.groups.length;
+    const partition = fields.partition ?? 0;
+    if (partition >= partitions) throw invalidRequest(`partition ${partition} does not exist`);
+    const range = { partition, above: fields.above ?? 0, upTo: fields.upTo ?? 0, from: fields.from ?? '' };
+    return { records: { partitions, ...(await idempotencyRecords.list(range)) } };
+  }
+
   /** Whether a planned promotion of this standby has fenced the source. The source then serves only that standby. */
   #isFencedFor(standby: string, historyId = this.#context.role.state.history?.id): boolean {
     const { fence, history, promotion } = this.#context.role.state;

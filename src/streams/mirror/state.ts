@@ -62,6 +62,16 @@ export interface PrefixChange {
   readonly kept: readonly string[];
 }
 
+/** The idempotency records that this cluster has copied from its former sources (standby/record-copy.ts). */
+export interface InheritedRecords {
+  /** This cluster has the records up to this revision. */
+  readonly upTo: Revision;
+  /** The last record expires at this revision. */
+  readonly expiresAt: Revision;
+  /** The partition counts of the clusters that stored the records. */
+  readonly partitionCounts: readonly number[];
+}
+
 export interface MirrorState extends Versioned {
   readonly role: 'source' | 'mirror';
   /** False for an edge. Every source can become a standby. */
@@ -71,6 +81,8 @@ export interface MirrorState extends Versioned {
   readonly prefixChange?: PrefixChange | undefined;
   /** The source node that was followed last encrypts its data directory. */
   readonly isSourceEncrypted?: boolean | undefined;
+  /** A backup is set up at the source that was followed last. */
+  readonly sourceHasBackup?: boolean | undefined;
   /** The cluster version that the source has last reported. */
   readonly sourceVersion?: number | undefined;
   /** The members of the source that was followed last. A promoted standby still needs them to fence that source. */
@@ -92,6 +104,7 @@ export interface MirrorState extends Versioned {
   readonly fence?: Fence | undefined;
   /** The last promotion of this cluster. It is removed when this cluster is fenced. */
   readonly promotion?: Promotion | undefined;
+  readonly inherited?: InheritedRecords | undefined;
   /** The former sources that this cluster keeps trying to fence, whatever its own role is. */
   readonly unfenced?: readonly FormerSource[] | undefined;
 }

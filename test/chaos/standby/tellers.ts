@@ -10,8 +10,8 @@ const PAUSE_MS = 40;
 const MAX_AMOUNT = 100;
 
 /**
- * An application that moves money, with one TypeScript client that has its default options. The
- * record of a repeated write is not mirrored, so a transfer depends on the absence of its receipt.
+ * An application that moves money, with one TypeScript client that has its default options. A forced
+ * promotion loses the records of repeated writes, so a transfer depends on the absence of its receipt.
  * That makes it safe to repeat until it is acknowledged.
  */
 export class Tellers {

@@ -15,7 +15,12 @@ const PASSED_ON = new CairnError('unavailable', 'the write has reached the route
 /** Begins a put on a node that does not know the role of its cluster. After `learnRole`, the cluster is a source. */
 function putBeforeRoleIsKnown(sender: Sender): { outcome: Promise<Outcome>; learnRole(): void } {
   let resume = (): void => {};
-  const role = { isKnown: false, isSource: false, latest: () => new Promise<void>((resolve) => (resume = resolve)) };
+  const role = {
+    state: {},
+    isKnown: false,
+    isSource: false,
+    latest: () => new Promise<void>((resolve) => (resume = resolve)),
+  };
   const routed = { write: (_: Command, done: Done) => done(PASSED_ON) };
   const context = { role, routed, clock: new ManualClock(), queuePool: new QueuePool() };
   const service = new MirrorService(context as unknown as MirrorContext);

@@ -10,6 +10,7 @@ import { callManagement, fetchFeeds, UnsupportedError, type ManagementPort } fro
 import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';
 import { troubleText } from '../feeds/print-feeds.js';
 import { fetchOverview } from './cluster/fetch-status.js';
+import { NO_BACKUP } from '../../../base/promotion-json.js';
 import { upgradeState, type Overview } from './cluster/overview.js';
 
 export interface Finding {
@@ -50,6 +51,7 @@ export async function clusterFindings(call: ManagementPort): Promise<Finding[]> 
       ...outageFindings(overview),
       ...nodeFindings(overview),
       ...redundancyFindings(overview),
+      ...(overview.lacksBackup ? [{ check: 'backup', status: 'warn', detail: NO_BACKUP } as const] : []),
     ];
   } catch (error) {
     if (error instanceof UsageError) throw error;

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { REWOUND, type MirrorStatusJson } from '../../../base/mirror-json.js';
+import { NO_BACKUP } from '../../../base/promotion-json.js';
 import * as calls from '../../../client/management/calls.js';
 import {
   addManagementOptions,
@@ -142,6 +143,7 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
     ? `the data up to ${answer.time}, revision ${answer.revision}`
     : 'every write of the old source, which is demoted';
   say(terminal, `This cluster is the source. It has ${data}.`);
+  if (answer.lacksBackup) say(terminal, `warning: ${NO_BACKUP}`);
   if (answer.inexactPartitions === undefined) return;
   const lost =
     `The partitions ${answer.inexactPartitions.join(', ')} could not be rolled back to that revision, ` +

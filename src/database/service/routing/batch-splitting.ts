@@ -95,12 +95,12 @@ export class BatchSplitting {
 }
 
 /** Each split uses the next digit of the hash, from the lowest on. Partitions use the highest digits. */
-function pieceOf(operation: BatchOperation, depth: number): number {
+export function pieceOf(operation: BatchOperation, depth: number): number {
   return Math.floor(placementHashOf(operation) / PIECES_PER_SPLIT ** depth) % PIECES_PER_SPLIT;
 }
 
 /** A partition keeps one record for each name, so each piece gets a name that is derived from the name of its batch. */
-function retryOfPiece(retry: Retry, number: number): Retry {
+export function retryOfPiece(retry: Retry, number: number): Retry {
   const hash = createHash('sha256').update(Uint8Array.of(number));
   if (retry.by === 'session') {
     const client = hash.update(retry.client, 'latin1').digest().toString('latin1', 0, retry.client.length);

@@ -170,6 +170,11 @@ export class RoutedService implements Service {
     else spec.submit(command, this.#route, done);
   }
 
+  /** Counts a request's bytes against the limit of waiting calls while `run` is in progress. */
+  bounded<T>(bytes: number, run: () => Promise<T>): Promise<T> {
+    return this.#router.bounded(bytes, run);
+  }
+
   #refuse(feature: Feature, done: Done): void {
     queueMicrotask(() => done(featureMissing(feature, 'this kind of request')));
   }

@@ -33,7 +33,7 @@ const MAX_NAME_LENGTH = 255;
 /** This exceeds the longest names of a user and of an idempotency key together. */
 export const MAX_RECORD_KEY_BYTES = 1024;
 /** The prefix of the keys of records. */
-const ROW_PREFIX = Buffer.from('key/');
+export const RECORD_PREFIX: Uint8Array = Buffer.from('key/');
 /** A fingerprint is two hashes in hexadecimal. */
 export const FINGERPRINT_BYTES = 16;
 /** The answer of a transaction contains the values that it has read. */
@@ -64,7 +64,7 @@ export function withRetry<T extends Command>(command: T, name: string, fingerpri
 function rowKeyOf(name: string, user: string): Key | null {
   if (name.length > MAX_NAME_LENGTH || name.startsWith(' ') || name.endsWith(' ')) return null;
   // No name has a zero byte.
-  const prefix = user === '' ? ROW_PREFIX : Buffer.from(`key/${user}\0`);
+  const prefix = user === '' ? RECORD_PREFIX : Buffer.from(`key/${user}\0`);
   const bytes = new Uint8Array(prefix.length + name.length);
   copyInto(bytes, 0, prefix);
   for (let i = 0; i < name.length; i++) {

@@ -10,6 +10,9 @@ export const RESERVATION_PREFIX: Uint8Array = Buffer.from('claim/');
 /** The prefixes of the rows that count records and reservations. */
 export const RECORD_COUNTS = 'count/';
 export const RESERVATION_COUNTS = 'claims/';
+/** The prefix of a former source's records, and the start of the request's name (mirror/standby/record-rows.ts). */
+export const INHERITED_PREFIX: Uint8Array = Buffer.from('inherited/');
+export const INHERITED_NAME_AT: number = INHERITED_PREFIX.length + 2;
 /** The prefix of first-write rows (sessions.ts). They are the last rows of their namespace. */
 export const FIRST_WRITE_PREFIX: Uint8Array = Buffer.from('w');
 const FINEST_PARTITION_AT = FIRST_WRITE_PREFIX.length;

@@ -23,7 +23,7 @@ const RETENTION = 25 * 3_600_000 * REVISIONS_PER_MS;
 const MAX_ANSWER_BYTES = 64 << 10;
 /** One partition may have all keys of a batch, so its answer may take this share of the room left in the entry. */
 const BATCH_ANSWER_SHARE = 1 / 4;
-const SEQUENCE_BYTES = 8;
+export const SEQUENCE_BYTES = 8;
 /** The keys of other rows begin with another letter. */
 const PREFIX = 's'.charCodeAt(0);
 const SLOT_BYTES = 2;
@@ -180,7 +180,7 @@ export class Sessions {
   }
 }
 
-function slotKeyOf({ client, slot }: SessionCall): Key {
+export function slotKeyOf({ client, slot }: SessionCall): Key {
   const bytes = new Uint8Array(1 + client.length + SLOT_BYTES);
   bytes[0] = PREFIX;
   for (let i = 0; i < client.length; i++) bytes[1 + i] = client.charCodeAt(i);
@@ -189,6 +189,6 @@ function slotKeyOf({ client, slot }: SessionCall): Key {
   return systemKey(bytes);
 }
 
-const LOST_ANSWER = wire.Response.encode({
+export const LOST_ANSWER: Uint8Array = wire.Response.encode({
   error: errorToWire(answerNotKept('its response was too large to keep for a retry')),
 }).finish();

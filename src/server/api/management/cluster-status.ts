@@ -32,6 +32,7 @@ export function clusterStatus(
   zones: ZoneStatus | null = null,
   splits?: Pick<Splits, 'status' | 'hasFixedCount' | 'space'>,
   tokens?: TokensInUse,
+  lacksBackup = false,
 ): ClusterStatus {
   const { nodeId, storage } = status;
   // The status does not name the token, because its readers may lack the right to see users and their tokens.
@@ -51,6 +52,7 @@ export function clusterStatus(
     members: members && { ...members, nodes: members.nodes.map((node) => ({ ...node, ...zoneOf(node.id) })) },
     ...(zones === null ? {} : { zones }),
     ...(splits && { splits: splits.status }),
+    ...(lacksBackup && { lacksBackup }),
     nodes: [
       {
         id: nodeId,

@@ -77,11 +77,12 @@ function isExempt({ write, beat, standby }: MirrorFields, session: Session): boo
   return allowance.take(session.readMs) === null;
 }
 
-function auditedNames({ write, follow, beat, fence, standby }: MirrorFields): AuditedCall['names'] {
+function auditedNames({ write, follow, beat, fence, records, standby }: MirrorFields): AuditedCall['names'] {
   if (write) return validWrite(write)?.audited ?? {};
   const name = standby ? { standby: standby.slice(0, MAX_AUDITED_ID_LENGTH) } : {};
   if (follow) return { call: follow.isCopy === true ? 'copy' : 'follow', ...name };
   if (beat) return { call: 'beat', ...name };
+  if (records) return { call: 'records', ...name };
   if (!fence) return { call: 'probe', ...name };
   return { call: fence.isCheck === true ? 'check' : 'fence', ...name, force: String(fence.isForced === true) };
 }
@@ -128,6 +129,7 @@ async function answerOf(
     if (fields.beat.withSettings === true) answer.pulse!.nodes = session.host.clusterMap().nodes ?? [];
     return answer;
   }
+  if (fields.records) return source.records(caller, fields.records);
   if (fields.fence) return source.fence(caller, fields.fence);
   // A request without a call asks whether this cluster is a source.
   await source.probe(caller);

@@ -8,7 +8,16 @@ import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import type { MirrorContext } from '../context.js';
 
 type LivenessRequest = { readonly kind: 'role' };
-type LivenessResponse = { readonly clock: Revision };
+/** Releases before 0.12.0 never hold writes. */
+type LivenessResponse = { readonly clock: Revision; readonly holdsWrites?: boolean };
+
+export interface Liveness {
+  /** The highest clock of the nodes that have responded. */
+  readonly clock: Revision;
+  readonly silent: readonly string[];
+  /** Some node accepts writes, without waiting for the standbys (source-check.ts). */
+  readonly isAnyServing: boolean;
+}
 
 const MIRROR_ROLL_CALL = jsonRpc<LivenessRequest, LivenessResponse>(
   peerWire.Rpc.MIRROR_ROLL_CALL,
@@ -24,16 +33,16 @@ export class LivenessCheck {
   readonly #context: MirrorContext;
   readonly #endpoint: RpcEndpoint<LivenessRequest, LivenessResponse>;
 
-  constructor(context: MirrorContext) {
+  constructor(context: MirrorContext, holdsWrites: () => boolean) {
     this.#context = context;
     this.#endpoint = new RpcEndpoint(context, MIRROR_ROLL_CALL, TIMEOUT_MS, async () => {
       await context.role.latest();
-      return { clock: context.host.now() };
+      return { clock: context.host.now(), holdsWrites: holdsWrites() };
     });
   }
 
-  /** All nodes except the `silent` nodes now know the role stored before this call. `clock` is their highest clock. */
-  async run(): Promise<{ readonly clock: Revision; readonly silent: readonly string[] }> {
+  /** All nodes except the `silent` nodes now know the role stored before this call. */
+  async run(): Promise<Liveness> {
     const { nodeId, others, clock, roundTrips } = this.#context;
     const nodes = [nodeId, ...others()];
     const timeoutMs = TIMEOUT_MS + ROUND_TRIPS * roundTrips.longestMs;
@@ -41,6 +50,10 @@ export class LivenessCheck {
       this.#endpoint.call(node, { kind: 'role' }, leftMs),
     );
     const joined = others().filter((node) => !nodes.includes(node));
-    return { clock: Math.max(0, ...confirmations.map((each) => each.clock)), silent: [...pending, ...joined] };
+    return {
+      clock: Math.max(0, ...confirmations.map((each) => each.clock)),
+      silent: [...pending, ...joined],
+      isAnyServing: confirmations.some(({ holdsWrites }) => holdsWrites !== true),
+    };
   }
 }

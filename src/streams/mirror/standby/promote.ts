@@ -15,12 +15,14 @@ import { answerWith, callFence, reasonsOf } from './fence-calls.js';
 import { forced } from './fence.js';
 import { sealing } from './promoter.js';
 import type { LivenessCheck } from './liveness-check.js';
+import type { RecordCopy } from './record-copy.js';
 import { isSealing, type Promoted } from './stages.js';
 import type { ListedStandby } from './standby-list.js';
 import type { MirrorContext } from '../context.js';
 
 interface PromoteOptions extends MirrorContext {
   readonly liveness: LivenessCheck;
+  readonly recordCopy: RecordCopy;
   /** Why the last step on this node has failed, or null. */
   readonly failure: () => string | null;
 }
@@ -69,7 +71,7 @@ function mustBeStandby({ role, isStandby, mark, fence }: MirrorState): void {
 }
 
 async function beginPlanned(options: PromoteOptions, before: MirrorState): Promise<void> {
-  const { role, random } = options;
+  const { role, random, recordCopy } = options;
   if (isUnderWay(before)) return;
   const id = randomHex(random, 16);
   const checked = await check(options, id).catch(errorOrThrow);
@@ -79,7 +81,11 @@ async function beginPlanned(options: PromoteOptions, before: MirrorState): Promi
     throw refused(`${checked.message}. Nothing was changed. ${adviceFor(role.state, checked)}`);
   await role.setting.update((state) => {
     if (isUnderWay(state!) || state!.promotion?.id === id) return null;
-    return { ...state!, promotion: { stage: 'fencing', id, lastRevision: 0, ...checked } };
+    return {
+      ...state!,
+      inherited: recordCopy.inherited,
+      promotion: { stage: 'fencing', id, lastRevision: 0, ...checked },
+    };
   });
 }
 
@@ -100,7 +106,7 @@ function adviceFor({ divergence, fence }: MirrorState, refusal: CairnError): str
 
 /** Rejects if a planned promotion could leave both clusters without writes for long. */
 async function check(
-  { role, link, partitions, mirrorView, clock, requestTimeoutMs }: PromoteOptions,
+  { role, link, partitions, mirrorView, recordCopy, clock, requestTimeoutMs }: PromoteOptions,
   id: string,
 ): Promise<{ parentId: string; standbys: readonly ListedStandby[] }> {
   if (role.state.divergence !== null) throw refused('this standby has diverged from its source');
@@ -119,6 +125,9 @@ async function check(
       `this standby cannot catch up with its source: ${caughtUp.message.replace(/; (retry|a stale .*)$/, '')}`,
     );
   }
+  await recordCopy.catchUp().catch((error: unknown) => {
+    throw refused(`the source's idempotency records could not be copied: ${errorOrThrow(error).message}`);
+  });
   // Sealing the current generation changes no data, and proves that each partition of the standby can commit.
   await partitions.seal(generation);
   const answers = await askSource(2 * requestTimeoutMs);

@@ -3,9 +3,11 @@
 
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
+import { BACKUP_PLAN } from '../../backup/plan.js';
 import type { MirrorState } from '../state.js';
 import { isSourceRewound } from '../succession.js';
 import { answerWith, callFence, reasonsOf } from './fence-calls.js';
+import { RecordCopy } from './record-copy.js';
 import type { Fencing, Promotion, Sealing } from './stages.js';
 import { Undo } from './undo.js';
 import type { MirrorContext } from '../context.js';
@@ -17,6 +19,7 @@ import type { MirrorContext } from '../context.js';
 const MAX_ANCESTORS = 32;
 
 export class Promoter {
+  readonly recordCopy: RecordCopy;
   readonly #context: MirrorContext;
   readonly #undo: Undo;
   /** Makes the replicator on this node send its next heartbeat at once. */
@@ -24,6 +27,7 @@ export class Promoter {
 
   constructor(context: MirrorContext, sendHeartbeat: () => void) {
     this.#context = context;
+    this.recordCopy = new RecordCopy(context);
     this.#undo = new Undo(context);
     this.#sendHeartbeat = sendHeartbeat;
   }
@@ -51,9 +55,13 @@ export class Promoter {
   }
 
   /** Called when the watermark has reached the last revision of the fenced source. */
-  stopFollowing(fencing: Fencing): Promise<void> {
+  async stopFollowing(fencing: Fencing): Promise<void> {
+    await this.recordCopy.pass();
     const attempt = { id: fencing.id, standbys: fencing.standbys, unfencedId: null };
-    return this.#advance(fencing, (state) => sealing(state, 'closing', attempt, this.#context.host.now()));
+    return this.#advance(fencing, (state) => ({
+      ...sealing(state, 'closing', attempt, this.#context.host.now()),
+      inherited: this.recordCopy.inherited,
+    }));
   }
 
   async undo({ generation, historyFrom }: MirrorState, promotion: Sealing): Promise<void> {
@@ -81,11 +89,13 @@ export class Promoter {
   }
 
   async close({ generation }: MirrorState, promotion: Sealing): Promise<void> {
-    const { partitions, standbys, logger } = this.#context;
+    const { partitions, standbys, settings, logger } = this.#context;
     const { id, isForced, lastRevision, nextRevision, firstRevision, unfencedId, inexactPartitions } = promotion;
     await partitions.seal(generation, { above: firstRevision - 1 });
     await standbys.inherit(id, promotion.standbys);
-    await this.#advance(promotion, ({ history, historyFrom, unfenced = [] }) => {
+    await this.#advance(promotion, ({ history, historyFrom, sourceHasBackup, unfenced = [] }) => {
+      // The first plan has the epoch 1, and is stored even if the start of the backup then fails.
+      const backupEpoch = sourceHasBackup ? (settings.current(BACKUP_PLAN)?.epoch ?? 1) : undefined;
       const ancestors = [...history!.ancestors, { id: history!.id, lastRevision, nextRevision }].slice(-MAX_ANCESTORS);
       return {
         role: 'source',
@@ -97,7 +107,7 @@ export class Promoter {
         divergence: null,
         fence: undefined,
         revisionsAheadMs: undefined,
-        promotion: { stage: 'done', id, isForced, lastRevision, firstRevision, inexactPartitions },
+        promotion: { stage: 'done', id, isForced, lastRevision, firstRevision, inexactPartitions, backupEpoch },
         ...(unfencedId !== null && {
           unfenced: [...unfenced, { historyId: unfencedId, successorId: id }].slice(-MAX_ANCESTORS),
         }),

@@ -1,11 +1,14 @@
 // A source that was down, paused or cut off can't know whether a standby was promoted by force meanwhile. Its feeds,
 // backup and triggers would publish obsolete data, such as the expiry of a lease that was renewed at the new source
-// (rule former-sources-hold-their-jobs).
+// (rule former-sources-hold-their-jobs). The writes that it acknowledges would be lost.
 //
-// So after such an absence each node holds these jobs until all listed standbys follow again. A standby may be dead, so
-// the hold has a timeout, which is long enough for the fence of a promoted standby to arrive. While a standby does not
+// So after such an absence each node holds these jobs and its writes until all listed standbys follow again. A standby
+// may be dead, so the hold has a timeout, which is long enough for the fence of a promoted standby to arrive. While a standby does not
 // follow, a node with `--mirror-from` also asks those addresses. If a cluster there continues this source's lineage,
 // the hold has no timeout.
+//
+// Clients wait for their writes, so the hold on writes also ends if another node accepts writes, or if the only standby
+// responds that it is still a mirror.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
@@ -14,6 +17,7 @@ import type { JobHold } from '../../../replication/cluster/mirror-role.js';
 import { sleep, succeedsWithin } from '../../../ports/backoff.js';
 import type { Timer } from '../../../ports/clock.js';
 import { FENCE_OUTCOMES } from './fence-calls.js';
+import type { LivenessCheck } from './liveness-check.js';
 import type { MirrorContext } from '../context.js';
 
 const TICK_MS = 1000;
@@ -33,35 +37,44 @@ const ANSWER_TIMEOUT_MS = 1000;
 const ASK_AGAIN_MS = 10_000;
 /** This request changes nothing, and tells whether a cluster continues the caller's lineage. */
 const LINEAGE_CHECK = { successorId: '0', isCheck: true };
+/** The router retries a write after `not_ready`, until the request timeout. */
+const WRITES_WAIT = new CairnError(
+  'not_ready',
+  'this source has just returned, and is checking whether a standby was promoted in its place; retry',
+);
 
 export class SourceCheck implements JobHold {
   readonly #context: MirrorContext;
+  readonly #liveness: LivenessCheck;
   #timer: Timer | null = null;
   /** The last tick with a leader. The revision clock, unlike the monotonic one, counts the suspension of a machine. */
   #presentAt: Revision = 0;
   /** The end of the last absence. */
-  #returned = { revision: 0, atMs: -Infinity };
+  #returned = { revision: 0, atMs: -Infinity, mayWrite: false };
   #answeredMs = -Infinity;
   /** The address of a cluster that continues this source's lineage. */
   #successor: string | null = null;
   #isRunning = false;
 
-  constructor(context: MirrorContext) {
+  constructor(context: MirrorContext, liveness: LivenessCheck) {
     this.#context = context;
+    this.#liveness = liveness;
   }
 
   /** Call it when the node starts or stops, and after a change of the role or the standbys. */
   reconcile(isRunning: boolean): void {
-    const { host, clock } = this.#context;
+    const { host, clock, writer } = this.#context;
+    writer.hold = this.#hasStandbys ? () => this.writeRefusal() : null;
     if (!isRunning || !this.#hasStandbys) {
       this.#timer?.cancel();
       this.#timer = this.#successor = null;
     } else if (this.#timer === null) {
       // A promotion or a first standby is not an absence. A node start is an absence, even if the list is loaded later.
       if (this.#isRunning) this.#presentAt = host.now();
+      this.#returned.mayWrite = this.#context.role.isSource;
       this.#timer = every(clock, TICK_MS, () => this.#tick());
     }
-    if (isRunning && !this.#isRunning) this.#returned = { revision: host.now(), atMs: clock.monotonicMs() };
+    if (isRunning && !this.#isRunning) this.#markReturn();
     this.#isRunning = isRunning;
   }
 
@@ -83,8 +96,17 @@ export class SourceCheck implements JobHold {
       return `the standby ${JSON.stringify(fence.successor)} was promoted by force, so this cluster may have writes that the source lacks`;
     }
     if (this.#successor === null) return null;
-    const found = `the standby at ${this.#successor} was promoted, so the feeds, backup and triggers of this cluster wait`;
-    return `${found}. Keep clients away. If this cluster is to stay the source, stop that standby and run \`cairn mirror forget NAME\` here`;
+    const found = `the standby at ${this.#successor} was promoted, so this cluster rejects writes, and its feeds, backup and triggers wait`;
+    return `${found}. If this cluster is to stay the source, stop that standby and run \`cairn mirror forget NAME\` here`;
+  }
+
+  /** Returns why this node may not execute a write now, or null. */
+  writeRefusal(): CairnError | null {
+    if (!this.#hasStandbys) return null;
+    // A write does not wait for the next tick to begin the check.
+    if (this.#isAbsent && this.#timer !== null) this.#tick();
+    if (this.#successor !== null) return new CairnError('unavailable', this.replacement!);
+    return this.#isAbsent || (!this.#returned.mayWrite && this.#isWaiting) ? WRITES_WAIT : null;
   }
 
   async pass(isRetry: boolean): Promise<void> {
@@ -123,32 +145,44 @@ export class SourceCheck implements JobHold {
   #tick(): void {
     const { host, clock } = this.#context;
     if (host.leaderOf(host.meta) === null) return;
-    if (this.#isAbsent) {
-      this.#returned = { revision: host.now(), atMs: clock.monotonicMs() };
-      this.#answeredMs = -Infinity;
-    }
+    if (this.#isAbsent) this.#markReturn();
     this.#presentAt = host.now();
+    if (this.#isWaiting && !this.#returned.mayWrite) void this.#askPeers();
     if (!this.#isStandbyMissing) this.#successor = null;
     else if (clock.monotonicMs() - this.#answeredMs >= ASK_AGAIN_MS) void this.#ask();
   }
 
+  #markReturn(): void {
+    const { host, clock } = this.#context;
+    this.#returned = { revision: host.now(), atMs: clock.monotonicMs(), mayWrite: false };
+    this.#answeredMs = -Infinity;
+  }
+
+  /** If only this node was absent, its cluster has kept accepting writes, so holding them here would protect nothing. */
+  async #askPeers(): Promise<void> {
+    const returned = this.#returned;
+    if ((await this.#liveness.run()).isAnyServing) returned.mayWrite = true;
+  }
+
   /** Resolves when all addresses have answered or failed. */
   async #ask(): Promise<void> {
-    const { link, role, clock, logger, requestTimeoutMs } = this.#context;
+    const { link, role, standbys, clock, logger, requestTimeoutMs } = this.#context;
     if (link === null || this.#successor !== null) return;
     const historyId = role.state.history!.id;
+    const returned = this.#returned;
     const calls = link
       .callEach({ historyId, fence: LINEAGE_CHECK }, requestTimeoutMs)
       .map(async ({ endpoint, answer }) => {
         const result = await answer.catch(errorOrThrow);
         if (result instanceof CairnError) return false;
         const isCurrent = this.#hasStandbys && role.state.history?.id === historyId;
-        if (result.fenced?.outcome === FENCE_OUTCOMES.superseded && isCurrent && this.#successor === null) {
+        const outcome = result.fenced?.outcome;
+        if (outcome === FENCE_OUTCOMES.mirror && standbys.all.length === 1) returned.mayWrite = true;
+        if (outcome === FENCE_OUTCOMES.superseded && isCurrent && this.#successor === null) {
           this.#successor = endpoint;
           logger.error(
             { reason: this.replacement },
-            'a standby was promoted to replace this cluster, ' +
-              'but this cluster still accepts writes until it is demoted; keep clients away from it',
+            'a standby was promoted to replace this cluster; point the clients at that standby',
           );
         }
         return true;

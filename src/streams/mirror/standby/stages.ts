@@ -71,6 +71,8 @@ export interface Sealing extends Succession {
 
 export interface Promoted extends Succession {
   readonly stage: 'done';
+  /** The epoch of this cluster's backup plan at the promotion. Present only if the former source had a backup. */
+  readonly backupEpoch?: number | undefined;
 }
 
 export function isSealing(promotion: Promotion | undefined): promotion is Sealing {

@@ -10,7 +10,7 @@ import type { MirrorState } from '../state.js';
 import { Fences } from './fence.js';
 import { promote } from './promote.js';
 import { Promoter } from './promoter.js';
-import { LivenessCheck } from './liveness-check.js';
+import type { LivenessCheck } from './liveness-check.js';
 import { isSealing, type FormerSource } from './stages.js';
 import { TaskRunner, type Task } from './task-runner.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
@@ -29,9 +29,9 @@ export class Switchover {
   /** Fences former sources. This work has its own runner, because it continues during later fences and promotions. */
   readonly #formerSourceRunner: TaskRunner;
 
-  constructor(context: MirrorContext, sendHeartbeat: () => void) {
+  constructor(context: MirrorContext, liveness: LivenessCheck, sendHeartbeat: () => void) {
     this.#context = context;
-    this.#liveness = new LivenessCheck(context);
+    this.#liveness = liveness;
     this.#promoter = new Promoter(context, sendHeartbeat);
     this.fences = new Fences(context, this.#liveness);
     this.#stepRunner = new TaskRunner(context, () => this.#nextStep(context.role.state));
@@ -39,7 +39,8 @@ export class Switchover {
   }
 
   promote(isForced: boolean): Promise<PromotionJson> {
-    return promote({ ...this.#context, liveness: this.#liveness, failure: () => this.#stepRunner.failure }, isForced);
+    const parts = { liveness: this.#liveness, recordCopy: this.#promoter.recordCopy };
+    return promote({ ...this.#context, ...parts, failure: () => this.#stepRunner.failure }, isForced);
   }
 
   /** Starts or stops tasks to match the setting. Call it after each change, and when the node starts or stops. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import { Loopback } from '../../../../bench/runner/loopback.js';
@@ -94,6 +95,32 @@ test('a standby that is set up as standby.md says', async (t) => {
     }
   });
 
+  const pay = async (node: typeof us): Promise<unknown> => {
+    const response = await fetch(`http://${host}:${node.httpPort}/api/v1/kv/txn`, {
+      method: 'POST',
+      headers: { Authorization: `Bearer ${admin}`, 'Content-Type': 'application/json', 'Idempotency-Key': 'payment' },
+      body: JSON.stringify({ success: [{ op: 'increment', key: 'balance', by: 100 }] }),
+    });
+    assert.equal(response.status, 200);
+    return response.json();
+  };
+  await t.test('answers a retry from before the switch, and says that it lacks the backup of its source', async () => {
+    mkdirSync(path.join(folder, 'backup'));
+    await done(eu, admin, `backup start ${path.join(folder, 'backup')}`);
+    const paid = await pay(eu);
+    assert.match((await cairn(us, admin, 'mirror promote')).err, /^warning: no backup runs/m);
+    await follows(eu);
+    assert.deepEqual([await pay(us), await pay(eu)], [paid, paid]);
+    assert.equal((await done(us, admin, 'get balance -o raw')).trim(), '100');
+    assert.notEqual((await cairn(us, admin, `backup start ${path.join(folder, 'backup')}`)).code, 0);
+    assert.match(await done(us, admin, 'cluster status'), /^warning: no backup runs/m);
+    assert.match(await done(us, admin, 'mirror status'), /^warning +no backup runs/m);
+    await done(us, admin, 'backup stop');
+    assert.doesNotMatch(await done(us, admin, 'cluster status'), /backup/);
+    assert.doesNotMatch((await cairn(eu, admin, 'mirror promote')).err, /backup/);
+    await follows(us);
+  });
+
   await t.test('is forgotten by its source', async () => {
     await stop('us');
     await done(eu, admin, 'mirror forget us');
@@ -119,7 +146,10 @@ test('a standby that is set up as standby.md says', async (t) => {
     const forced = await cairn(us, admin, 'mirror promote --force --yes -o raw');
     assert.equal(forced.code, 0, forced.err);
     promotedAt = forced.out.trim();
-    assert.match(forced.err, new RegExp(`It has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
+    assert.match(
+      forced.err,
+      new RegExp(`It has the data up to 20.*Z, revision ${promotedAt}\\.\\nwarning: no backup runs`),
+    );
   });
 
   const unfencedMetric = async (): Promise<string | undefined> => {

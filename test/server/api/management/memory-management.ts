@@ -45,6 +45,7 @@ export async function startMemoryManagement(
     backups: null,
     feeds: null,
     mirror: {
+      lacksBackup: false,
       status: () => ({ role: 'source', revision: 0 }),
       promote: unexpected,
       forgetStandby: unexpected,

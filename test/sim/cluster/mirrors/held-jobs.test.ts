@@ -124,8 +124,9 @@ test('Rule former-sources-hold-their-jobs: the standby is asked before a feed re
 test('a start holds the jobs until the standby follows, and only once for a dead standby', () =>
   withJobs({}, async (world, outside) => {
     const delivers = async (key: string, limitMs: number): Promise<void> => {
-      await world.put(key, 1);
+      const writing = world.insist('a write', () => world.writers.write(world.a, 'single', [{ key, value: '1' }]));
       await world.until(`the feed delivers ${key}`, () => outside.delivered.includes(key), limitMs);
+      await world.run(writing);
     };
     await world.restart(world.a);
     await delivers('a/alive', 6000);

@@ -51,6 +51,7 @@ export interface Overview {
   readonly splits?: SplitStatus;
   /** Absent if no node with the newest cluster map reports it. */
   readonly redundancy?: Redundancy;
+  readonly lacksBackup?: true;
 }
 
 /**
@@ -87,6 +88,7 @@ export function overviewOf(
     failures,
     ...(splits && { splits }),
     ...(members?.redundancy && { redundancy: members.redundancy }),
+    ...(answers.some(({ lacksBackup }) => lacksBackup) && { lacksBackup: true }),
   };
 }
 

@@ -4,6 +4,7 @@ import { problemsOf } from '../../../../client/management/node-problems.js';
 import { acceptanceText, redundancyProblem } from '../../../../client/management/redundancy.js';
 import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
 import { table } from '../../../terminal/output.js';
+import { NO_BACKUP } from '../../../../base/promotion-json.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
 
 const MEBIBYTE = 1 << 20;
@@ -30,6 +31,7 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     zones === undefined ? '' : renderZones(zones),
     `${groupsInWords(overview)}\n${splits === undefined ? '' : splitLines(splits, nodes)}`,
     redundancy?.acceptedCopies ? `${acceptanceText(redundancy.acceptedCopies, redundancy.replicationFactor)}\n` : '',
+    overview.lacksBackup ? `warning: ${NO_BACKUP}\n` : '',
     ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
   ];
   if (shown.length > 0) {

@@ -102,6 +102,7 @@ export interface EtcdCalls extends Pick<EtcdKeyspace, 'enable' | 'position' | 'l
 }
 
 export interface MirrorCalls {
+  readonly lacksBackup: boolean;
   status(): MirrorStatusJson;
   promote(options: { readonly force: boolean }): Promise<PromotionJson>;
   forgetStandby(name: string): Promise<void>;

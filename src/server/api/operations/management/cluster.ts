@@ -292,6 +292,10 @@ const statusSchema = object(
         'null until all initial nodes of a new cluster have reached each other',
     },
     zones: zonesSchema,
+    lacksBackup: {
+      const: true,
+      description: 'present if this cluster was promoted, and has no backup although its old source had one',
+    },
     splits: {
       ...object(splitStatusProperties, ['partitions', 'automatic', 'split']),
       description: 'the partition count, and the split in progress; absent if the node runs a release before 0.5.0',
@@ -484,9 +488,10 @@ export const CLUSTER = managementOperation(
   }),
 );
 
-export function ownStatus({ service, members, splits, accessCalls }: ManagementCalls): ClusterStatus {
+export function ownStatus({ service, members, splits, accessCalls, mirror }: ManagementCalls): ClusterStatus {
   const [{ ready }, { tokensInUse }] = [service.readiness(), accessCalls.access.known];
-  return clusterStatus(service.status(), ready, membersStatus(members), members.zones, splits, tokensInUse);
+  const status = service.status();
+  return clusterStatus(status, ready, membersStatus(members), members.zones, splits, tokensInUse, mirror.lacksBackup);
 }
 
 async function changeNode({ members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {

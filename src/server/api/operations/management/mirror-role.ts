@@ -66,6 +66,7 @@ const PROMOTION_ANSWER = object(
       ...revision,
       description: 'the lowest revision that a write to this cluster can get after the promotion',
     },
+    lacksBackup: { const: true, description: 'present if the old source had a backup, and this cluster has none' },
     inexactPartitions: {
       ...array(integer),
       description:
