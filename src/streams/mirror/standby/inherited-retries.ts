@@ -20,7 +20,7 @@ import {
   inheritedKeyOf,
   originOf,
   partitionOfInherited,
-  recordIn,
+  inheritedRecordIn,
   requestNameOf,
   type InheritedRecord,
   type Origin,
@@ -95,7 +95,7 @@ export class InheritedRetries {
     const rows = await routed
       .bounded(commandBytes(command), () => records.find(partition, keys))
       .catch(unlessOlderNode);
-    const found = rows.map(({ key, payload }) => ({ ...originOf(key), ...recordIn(payload) }));
+    const found = rows.map(({ key, payload }) => ({ ...originOf(key), ...inheritedRecordIn(payload) }));
     if (retry.by === 'key' && found.some(({ fingerprint }) => compareBytes(fingerprint, retry.fingerprint) !== 0))
       throw keyReused();
     return found.sort((a, b) => a.revision - b.revision);

@@ -81,7 +81,7 @@ export function withoutAnswer(payload: Uint8Array): Uint8Array {
   return Buffer.concat([payload.subarray(0, ANSWER_AT), LOST_ANSWER]);
 }
 
-export function recordIn(payload: Uint8Array): InheritedRecord {
+export function inheritedRecordIn(payload: Uint8Array): InheritedRecord {
   const fingerprint = payload.subarray(FINGERPRINT_AT, ANSWER_AT);
   return { revision: readUint53(payload, 0), fingerprint, bytes: payload.subarray(ANSWER_AT) };
 }

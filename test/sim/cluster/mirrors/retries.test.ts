@@ -1,5 +1,3 @@
-// Rule retries-cross-a-switch.
-
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
@@ -73,7 +71,7 @@ for (const [what, nameOf] of Object.entries(NAMES)) {
 
 const payment = NAMES['an Idempotency-Key']!(0);
 
-test('a write between the first copy of the records and the fence counts once', (t) =>
+test('Rule retries-cross-a-switch: a write between the first copy of the records and the fence counts once', (t) =>
   staged(PAIR, async (world) => {
     const { source } = world.a.node.mirror;
     const fence = source.fence.bind(source);
