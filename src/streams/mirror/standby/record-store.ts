@@ -20,7 +20,7 @@ import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import { isAbsentAt, recordExpiresAt, recordPayloadStart } from '../../../storage/lsm/record.js';
 import { LATEST, makeRowKey, RETRIES, SPACE_BYTES, spaceOf } from '../../../storage/lsm/row-key.js';
-import type { MirrorOptions } from '../context.js';
+import type { PartitionsOptions } from '../partitions.js';
 import { NO_ROWS, openRows, RowList, withRows } from '../row-list.js';
 import { inheritedRowOf, withoutAnswer, type RecordRow } from './record-rows.js';
 
@@ -64,9 +64,9 @@ const SPARE_BYTES = 128;
 const PAUSES_MS = [10, 200] as const;
 
 export class RecordStore {
-  readonly #options: MirrorOptions;
+  readonly #options: PartitionsOptions;
 
-  constructor(options: MirrorOptions) {
+  constructor(options: PartitionsOptions) {
     this.#options = options;
     options.serve(MIRROR_RECORDS, this.#handle);
   }
