@@ -60,7 +60,7 @@ function placementOf(namespace: number, { key, record }: ScannedRow, partitions:
     case RETRIES:
       if (name.startsWith('count/') || name.startsWith('claims/')) return 'no child';
       if (name.startsWith('w')) return Math.floor(key[1]! / (256 / partitions));
-      return name.startsWith('claim/') ? 'any one child' : 'every child';
+      return name.startsWith('claim/') || name.startsWith('inherited/') ? 'any one child' : 'every child';
     case ATTACHMENTS:
       return etcdPartition(partitions);
     case CLUSTER_DATA:

@@ -117,6 +117,19 @@ test('a batch that the former source has written in pieces counts once', () =>
     assert.deepEqual(revisionsOf(await send(world, world.b, payment, large)), first);
   }));
 
+test('a retry finds its inherited record after the new source has split', () =>
+  staged(PAIR, async (world) => {
+    const names = Array.from({ length: 8 }, (_, slot) => NAMES['an Idempotency-Key']!(slot));
+    const first: unknown[] = [];
+    for (const name of names) first.push(revisionsOf(await send(world, world.a, name, batch)));
+    await switchOver(world);
+    await world.run(world.b.node.splits.request({ kind: 'split', partitions: 8 }));
+    await world.until('the new source has split', () => world.b.nodes[0]?.host.groups.length === 8);
+    await world.catchUp();
+    for (const [i, name] of names.entries())
+      assert.deepEqual(revisionsOf(await send(world, world.b, name, batch)), first[i]);
+  }));
+
 test('another request with an Idempotency-Key of the former source is rejected', () =>
   staged(PAIR, async (world) => {
     await send(world, world.a, payment, single);
