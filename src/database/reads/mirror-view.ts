@@ -38,6 +38,8 @@ export class MirrorView {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #listeners = new Set<(before: MirrorPosition) => void>();
+  /** When this node learned of its cluster's last promotion, on the monotonic clock. */
+  #promotedMs = -Infinity;
 
   constructor({ clock, requestTimeoutMs }: { readonly clock: Clock; readonly requestTimeoutMs: number }) {
     this.#clock = clock;
@@ -55,9 +57,18 @@ export class MirrorView {
     return this.position.mark;
   }
 
+  /**
+   * Whether a write that began at this time has outlasted a demotion. Another source may have executed its retry since,
+   * so it must not run here, even after a switch back (rule retries-cross-a-switch).
+   */
+  wasMirrorSince(monotonicMs: number): boolean {
+    return this.position.isOn || monotonicMs < this.#promotedMs;
+  }
+
   move(position: MirrorPosition): void {
     const before = this.position;
     this.position = position;
+    if (before.isOn && !position.isOn) this.#promotedMs = this.#clock.monotonicMs();
     for (const listener of this.#listeners) listener(before);
   }
 

@@ -64,6 +64,7 @@ const KEY_OVERHEAD_BYTES = 256;
 
 export interface CoordinatorOptions extends ParticipantsOptions {
   readonly participants: Participants;
+  readonly mirrorView: { wasMirrorSince(monotonicMs: number): boolean };
   readonly memory: MemoryBudget;
   readonly queuePool: QueuePool;
 }
@@ -84,6 +85,7 @@ interface CoordinatedTxn {
   readonly ranges: readonly KeyRange[];
   parts: Parts;
   readonly age: Age;
+  readonly beganMs: number;
   readonly deadlineMs: number;
   /** The leader of another partition has handed it over, and takes it back if it is too large for an intent. */
   readonly mayGoBack: boolean;
@@ -307,6 +309,7 @@ export class Coordinator {
 
   async #run(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
     const { clock, host } = this.#options;
+    const beganMs = clock.monotonicMs();
     if (txn.retry?.by === 'session' && txn.retry.isRepeated) {
       const before = await this.#answerOf(group, txn, txn.retry, null);
       if (before !== NOT_ANSWERED) return before;
@@ -329,6 +332,7 @@ export class Coordinator {
       ranges,
       parts,
       age,
+      beganMs,
       deadlineMs,
       mayGoBack: isHandedOver && this.#requiredPrimary(txn) === null,
       contended: null,
@@ -433,7 +437,8 @@ export class Coordinator {
     const { host, records, participants } = this.#options;
     const { group, contended } = run;
     const { others } = run.parts;
-    const refusal = senderRefusal(run.txn) ?? host.refusalFor(group) ?? records.refusal(group.partition);
+    const refusal =
+      senderRefusal(run.txn) ?? host.refusalFor(group) ?? records.refusal(group.partition) ?? this.#demotion(run);
     if (refusal !== null) return refusal;
     if (others.length > 0) this.attempts++;
     if (run.memory.bytes > 0) run.memory = new ResponseMemory(run.memory.share);
@@ -446,7 +451,10 @@ export class Coordinator {
         : this.#prepareAfter(run, live, contended));
       failpoint('txn-locked');
       if ('reason' in prepared) return await this.#notPrepared(run, prepared);
-      const outcome = (run.mayGoBack ? tooLargeIn(prepared) : null) ?? (await this.#commit(run, live, prepared));
+      const outcome =
+        (run.mayGoBack ? tooLargeIn(prepared) : null) ??
+        this.#demotion(run) ??
+        (await this.#commit(run, live, prepared));
       // The attempt can't commit any more, so the participants may learn its outcome.
       live.end();
       this.#live.delete(attempt.number);
@@ -466,6 +474,12 @@ export class Coordinator {
       live.end();
       this.#live.delete(attempt.number);
     }
+  }
+
+  /** The router decides about another attempt, because its node may already know of a promotion. */
+  #demotion({ beganMs }: CoordinatedTxn): CairnError | null {
+    if (!this.#options.mirrorView.wasMirrorSince(beganMs)) return null;
+    return new CairnError('not_ready', 'the transaction was not executed, because this cluster was a mirror; retry');
   }
 
   #prepare(

@@ -30,6 +30,7 @@ function coordinator(
     host: { refusalFor: () => null, now: () => 1, groups: { length: PARTITIONS } },
     calls: { knowsLeaderOf: () => true },
     records: { refusal: () => null },
+    mirrorView: { wasMirrorSince: () => false },
     participants: { prepare, resolveAll: () => undefined },
     writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
     clock: { monotonicMs, setTimer },

@@ -16,6 +16,7 @@ import { decodeResponse, type ResponseFields } from '../../../encoding/codec/cli
 import type { PeerCall } from '../../../replication/peers/rpc.js';
 import type { Clock } from '../../../ports/clock.js';
 import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
+import type { MirrorView } from '../../reads/mirror-view.js';
 import type { RemoteGets } from '../../reads/quorum-reads/remote-gets.js';
 import type { LocalService } from '../service.js';
 import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.js';
@@ -28,6 +29,8 @@ export interface RouterOptions {
   readonly ask: PeerCall;
   /** If absent, each get is forwarded on its own. */
   readonly remoteGets?: RemoteGets;
+  /** If absent, the cluster is never a mirror. */
+  readonly mirrorView?: Pick<MirrorView, 'wasMirrorSince'>;
   readonly clock: Clock;
   /** The time from a call to its answer. */
   readonly requestTimeoutMs: number;
@@ -42,6 +45,7 @@ const FIRST_RETRY_MS = 5;
 const LAST_RETRY_MS = 100;
 /** With a doubling pause, a write could wait twice as long as the transfer of leadership that holds it up. */
 const RETRY_GROWTH = 1.25;
+const DEMOTED = 'the write was not executed, because this cluster has stopped being the source; retry';
 
 export class Router {
   readonly stats = { forwardedCalls: 0, retries: 0 };
@@ -86,7 +90,7 @@ export class Router {
 
   /** Starts a write that has used up some of its time, so it is timed even if it runs here. */
   resume(call: RoutedCall): void {
-    const { refusal } = call;
+    const refusal = this.#refusalOf(call);
     if (refusal !== null) call.fail(refusal);
     else if (this.#admit(call)) this.#startWrite(call, true);
   }
@@ -333,7 +337,13 @@ export class Router {
   /** Null unless the call is too late, no longer wanted, or no longer allowed. */
   #errorAfterWait(call: RoutedCall): CairnError | null {
     const isOver = this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted;
-    return isOver ? this.#noLeaderError(call) : call.refusal;
+    return isOver ? this.#noLeaderError(call) : this.#refusalOf(call);
+  }
+
+  #refusalOf(call: RoutedCall): CairnError | null {
+    const { mirrorView, requestTimeoutMs } = this.#options;
+    const isDemoted = !call.isRead && mirrorView?.wasMirrorSince(call.deadlineMs - requestTimeoutMs) === true;
+    return isDemoted ? new CairnError('unavailable', DEMOTED) : call.refusal;
   }
 
   #notAnswered(call: RoutedCall): CairnError {

@@ -8,7 +8,7 @@ import type { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.j
 import type { Site } from '../../../../sim/cluster/mirrors/site.js';
 import type { WriteTarget } from '../../../../sim/writing.js';
 import type { Answer, Command } from '../../../../src/database/commands/command.js';
-import { PAIR, stateOf } from './promotion-stories.js';
+import { assertRefused, PAIR, stateOf } from './promotion-stories.js';
 
 type Name = (target: WriteTarget, repeated: boolean) => WriteTarget;
 type CommandFor = (partitions: number) => Command;
@@ -83,6 +83,31 @@ test('Rule retries-cross-a-switch: a write between the first copy of the records
     await switchOver(world);
     assert.equal((await send(world, world.b, payment, single)).revision, (first as Answer).revision);
   }));
+
+for (const [what, nameOf] of Object.entries(NAMES)) {
+  for (const [kind, command] of Object.entries({ single, transfer })) {
+    test(`a ${kind} write with ${what} that waits at the demotion does not run after a switch back`, (t) =>
+      staged(PAIR, async (world) => {
+        const name = nameOf(0);
+        const { source } = world.a.node.mirror;
+        const fence = source.fence.bind(source);
+        let first: Promise<unknown> | undefined;
+        t.mock.method(source, 'fence', (...[caller, request]: Parameters<typeof fence>) => {
+          if (request.isCheck !== true && first === undefined) {
+            // The hold keeps the write waiting until the fence has arrived.
+            for (const { writer } of world.a.nodes) writer.hold = () => new CairnError('not_ready', 'held');
+            first = write(name(world.a.node.service, false), command(3));
+          }
+          return fence(caller, request);
+        });
+        await switchOver(world);
+        const retried = await send(world, world.b, name, command);
+        await switchOver(world);
+        assertRefused(await world.run(first!), 'unavailable', /not executed.*stopped being the source/);
+        assert.deepEqual(revisionsOf(await send(world, world.a, name, command)), revisionsOf(retried));
+      }));
+  }
+}
 
 test('a retried batch executes only the part that the former source has not executed', () =>
   staged(PAIR, async (world) => {
