@@ -110,6 +110,8 @@ test('a standby that is set up as standby.md says', async (t) => {
     const paid = await pay(eu);
     assert.match((await cairn(us, admin, 'mirror promote')).err, /^warning: no backup runs/m);
     await follows(eu);
+    // The state is still that of the fence for a moment, while the old source has not reached its successor.
+    await until('the old source forwards writes', async () => (await cairn(eu, admin, 'put forwarded 1')).code === 0);
     assert.deepEqual([await pay(us), await pay(eu)], [paid, paid]);
     assert.equal((await done(us, admin, 'get balance -o raw')).trim(), '100');
     assert.notEqual((await cairn(us, admin, `backup start ${path.join(folder, 'backup')}`)).code, 0);
