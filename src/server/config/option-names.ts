@@ -37,6 +37,8 @@ const MAX_WRONG_OF_NEAR_MISS = 1 / 5;
 const KIND_OF_VALUE = /(?:file|path|mb|ms|(?<=data)dir(?:ectory)?)$/;
 /** A Docker link to the container "cairn" copies its variables, as in CAIRN_ENV_CAIRN_DATA_DIR. */
 const OF_LINKED_CONTAINER = /_ENV_/;
+/** Pods often pass their address to a start script, as in CAIRN_NODE_IP. No option ends like that. */
+const ADDRESS_OF_POD = /_IP$/;
 
 export function environmentName(flag: string): string {
   return PREFIX + flag.replaceAll('-', '_').toUpperCase();
@@ -84,7 +86,7 @@ export function readEnvironment(environment: Environment, flags: readonly string
 
 /** The flags that an unknown variable is almost certainly meant for. */
 export function nearMisses(variable: string, flags: readonly string[]): string[] {
-  if (OF_LINKED_CONTAINER.test(variable)) return [];
+  if (OF_LINKED_CONTAINER.test(variable) || ADDRESS_OF_POD.test(variable)) return [];
   const written = lettersOf(variable);
   // Nothing else would reveal that a node stores plain text, so any mention of encryption counts.
   if (written.includes('crypt')) return flags.filter((flag) => flag.includes('crypt'));

@@ -155,4 +155,6 @@ test('key status fails at once while the backup is paused for lack of a key', as
   const { code, err } = await runCli(['key', 'status', '--wait', '--management', management]);
   assert.equal(code, 1);
   assert.match(err, /error: The backup is paused: .* --key 3fa94c21.* --key plain/);
+  const { out } = await runCli(['cluster', 'status', '--management', management]);
+  assert.match(out, /^The backup is paused: /m);
 });

@@ -3,6 +3,7 @@ import type { SplitStatus } from '../../../../base/split-json.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
 import { acceptanceText, redundancyProblem } from '../../../../client/management/redundancy.js';
 import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
+import { encryptionProgress, isBackupPaused } from '../../../../server/api/management/encryption-progress.js';
 import { table } from '../../../terminal/output.js';
 import { NO_BACKUP } from '../../../../base/promotion-json.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
@@ -84,6 +85,8 @@ function causes({ nodes, failures, groups, withoutLeader, redundancy }: Overview
   }
   const problem = redundancyProblem(redundancy);
   if (problem !== null) lines.push(`${problem.summary}. ${problem.advice}\n`);
+  const answering = nodes.filter(({ answered }) => answered);
+  if (isBackupPaused(answering)) lines.push(`${encryptionProgress(answering).message}\n`);
   return lines.join('');
 }
 
