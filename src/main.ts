@@ -246,8 +246,9 @@ async function openReopeningNode(
   options: Omit<NodeOptions, PortOptions>,
 ): Promise<ReopeningNode> {
   const { disk, clock, logger } = ports;
-  // The block reader's thread would take as much memory as the whole cache of such an edge.
-  const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
+  // The block reader's thread would take as much memory as the whole cache of such a node.
+  const isSmallEdge = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
+  const isSmall = isSmallEdge || config.scanWorkers === 0;
   const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
     ...options,
     ...ports,
@@ -368,7 +369,7 @@ function executorOf(config: Config): PiscinaExecutor<NodeJobs> {
   return new PiscinaExecutor<NodeJobs>({
     workerUrl: LSM_WORKER,
     backgroundThreads: config.workers,
-    scanThreads: config.scanWorkers,
+    scanThreads: Math.max(1, config.scanWorkers),
     ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),
   });
 }

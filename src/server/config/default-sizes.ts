@@ -32,6 +32,8 @@ const MAX_BUDGET_MB = 1024;
 const MAX_WORKERS = 4;
 /** A worker takes 15 MB while it idles, and several times that in a job. */
 const MB_FOR_EACH_WORKER = 512;
+/** The threads for scans, pages and blocks would take a fifth of a smaller node's memory, so it does without them. */
+const MIN_MB_FOR_SCAN_WORKERS = 384;
 
 export interface Machine {
   readonly cores: number;
@@ -44,7 +46,7 @@ export interface DefaultSizes {
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly workers: number;
-  /** The threads for scans. They yield to the main thread, so they may use its core too. */
+  /** The threads for scans. They yield to the main thread, so they may use its core too. May be 0. */
   readonly scanWorkers: number;
   /** The factor by which buffers shrink on a small machine, at most 1. */
   readonly memoryShare: number;
@@ -65,11 +67,12 @@ export function defaultSizes({ cores, hasQuota = false, memoryBytes }: Machine):
   const threadsFor = (free: number): number =>
     Math.max(1, Math.min(free, Math.floor(memoryMb / MB_FOR_EACH_WORKER), MAX_WORKERS));
   const workers = threadsFor(Math.ceil(cores) - 1);
+  const scanWorkers = hasQuota ? workers : threadsFor(Math.ceil(cores));
   return {
     memtableSizeBytes: Math.floor(memoryShare * MEMTABLE_MB) * MEBIBYTE,
     blockCacheSizeBytes: Math.floor(memoryShare * grownCacheMb) * MEBIBYTE,
     workers,
-    scanWorkers: hasQuota ? workers : threadsFor(Math.ceil(cores)),
+    scanWorkers: memoryMb < MIN_MB_FOR_SCAN_WORKERS ? 0 : scanWorkers,
     memoryShare,
   };
 }

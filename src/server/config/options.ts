@@ -482,6 +482,6 @@ type ValueOf<Option extends OptionDefinition> =
 
 /** The value of each option. An option that has no default and is not given has its `unset` value. */
 export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> } & {
-  /** The threads for scans, which follow from `workers`. */
+  /** The threads for scans, which follow from `workers`. With 0, the node has no threads for any reads. */
   readonly scanWorkers: number;
 };

@@ -61,3 +61,9 @@ test('the log tells of smaller defaults, and warns of sizes that do not fit', ()
   assert.deepEqual(levels(512, {}), ['info']);
   assert.deepEqual(levels(1024, { 'block-cache-size-mb': '1024' }), ['warn']);
 });
+
+test('a node with 256 MiB has no threads for scans, unless --workers asks for them', () => {
+  const scanWorkers = (mb: number, flags = {}): number =>
+    loadConfig({ flags, environment: {}, machine: { cores: 4, memoryBytes: mb * 2 ** 20 } }).scanWorkers;
+  assert.deepEqual([scanWorkers(256), scanWorkers(384), scanWorkers(256, { workers: '1' })], [0, 1, 1]);
+});

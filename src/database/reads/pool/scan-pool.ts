@@ -26,7 +26,7 @@ const DEFAULT_LIMITS: ScanPoolLimits = {
 export interface ScanPoolOptions {
   readonly engine: Pick<Engine, 'shareMorsel'>;
   readonly executor: Executor<ScanJobs>;
-  /** The executor's threads for scans. Default: 1. */
+  /** The executor's threads for scans. Default: 1. With 0, the main thread reads all keys. */
   readonly workers?: number;
   readonly limits?: Partial<ScanPoolLimits> | undefined;
 }
@@ -73,7 +73,7 @@ export class ScanPool {
     this.#options = options;
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.morselsAhead = (options.workers ?? 1) + 1;
-    this.#freeMorsels = SCANS_AT_ONCE * this.morselsAhead;
+    this.#freeMorsels = options.workers === 0 ? 0 : SCANS_AT_ONCE * this.morselsAhead;
   }
 
   /** Whether a scan may begin a morsel. The last free slots are reserved for scans that have no morsel yet. */

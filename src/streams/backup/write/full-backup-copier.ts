@@ -106,7 +106,7 @@ export class FullBackupCopier {
       // The pause also pays for the compression.
       if (isThrottled) await packing;
       const pauseMs = Math.min(THROTTLE_FACTOR * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
-      if (this.#uploads.length > workers) await this.#uploads.shift();
+      if (this.#uploads.length > Math.max(1, workers)) await this.#uploads.shift();
       next = part.next;
       if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, throttleUntilMs));
     }
