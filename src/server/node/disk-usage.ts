@@ -49,11 +49,12 @@ export function tableBytesOf({ engine, host }: StoredNode): Record<TableContent,
 export async function diskUsageOf(node: StoredNode, clock: Clock): Promise<DiskUsageJson> {
   const { engine, log, identity } = node;
   const tables = tableBytesOf(node);
+  const unflushedBytes = unflushedBytesOf(node);
   const historyBytes = Math.round(tables.values * (await historyShare(node, clock)));
   const freeBytes = await engine.space.freeBytes(Infinity);
   return {
     nodeId: identity.nodeId,
-    liveBytes: tables.values - historyBytes,
+    liveBytes: tables.values - historyBytes + unflushedBytes,
     historyBytes,
     indexBytes: tables.indexes,
     rememberedResponseBytes: tables.remembered_responses,
@@ -62,6 +63,13 @@ export async function diskUsageOf(node: StoredNode, clock: Clock): Promise<DiskU
     otherBytes: tables.other,
     freeBytes: Number.isFinite(freeBytes) ? freeBytes : null,
   };
+}
+
+/** Recent writes are in no table, and they may be all the data of a small node. */
+function unflushedBytesOf({ engine, host }: StoredNode): number {
+  return [...engine.unflushedBytesBySpace(host.wallClock)]
+    .filter(([space]) => namespaceOf(space) === USER_DATA)
+    .reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 
 /** The share of the stored versions that are overwritten, deleted or expired. */

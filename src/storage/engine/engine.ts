@@ -51,7 +51,7 @@ import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { seekLimits, SeekMemory } from './seek-memory.js';
 import { firstMorsel } from './morsel.js';
 import { estimateRows } from './row-estimate.js';
-import { bytesBySpace } from './space-sizes.js';
+import { bytesBySpace, liveBytesBySpace } from './space-sizes.js';
 import { shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaSplits } from './split/replica-splits.js';
 import { StoredReplicas } from './stored-replicas.js';
@@ -412,6 +412,15 @@ export class Engine {
 
   bytesBySpace(): Map<number, number> {
     return bytesBySpace(this.#versions.current.levels.flat());
+  }
+
+  /** The live data that is not in tables yet. */
+  unflushedBytesBySpace(now: Revision): Map<number, number> {
+    const { active, frozen } = this.#memtables;
+    return liveBytesBySpace(
+      [active, ...frozen].map(({ memtable }) => memtable),
+      now,
+    );
   }
 
   // --- Maintenance.

@@ -97,7 +97,10 @@ const nodeSlowRequests = object({
 
 const diskUsage = object({
   nodeId: string,
-  liveBytes: { ...integer, description: 'the current values in the table files, as estimated from a sample' },
+  liveBytes: {
+    ...integer,
+    description: 'the current values in the table files and memtables, as estimated from a sample',
+  },
   historyBytes: { ...integer, description: 'overwritten, deleted and expired values, as estimated from a sample' },
   indexBytes: { ...integer, description: 'secondary indexes, and the index of expiry times' },
   rememberedResponseBytes: { ...integer, description: 'the responses that are stored for retries' },
