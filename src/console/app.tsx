@@ -3,9 +3,9 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { AccessView } from './access/access-view.js';
 import { beganOffline, followMirror } from './api/mirror.js';
-import { ApiError, isLoginNeeded } from './api/request.js';
+import { isLoginNeeded } from './api/request.js';
 import { BackupsView } from './backups/backups-view.js';
-import { clusterError, currentCluster, followCluster, currentHealth } from './cluster/current-cluster.js';
+import { currentCluster, followCluster, currentHealth } from './cluster/current-cluster.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { MirrorLink } from './cluster/mirror-state.js';
 import { DataView } from './data/data-view.js';
@@ -167,19 +167,11 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
 
 function HealthLink(): JSX.Element | null {
   const health = currentHealth.value;
-  const error = clusterError.value;
-  const isForbidden = error instanceof ApiError && error.code === 'forbidden';
-  if (isForbidden || (health === null && error === null)) return null;
-  const isLost = error !== null;
-  const text = isLost ? `${currentCluster.value?.asked ?? location.host} does not answer` : (health?.sentence ?? '');
+  if (health === null) return null;
   return (
-    <a
-      class={`health-link ${isLost ? 'stale' : health?.level}`}
-      href={addressOf({ view: 'cluster' })}
-      title={currentCluster.value?.asked}
-    >
+    <a class={`health-link ${health.level}`} href={addressOf({ view: 'cluster' })} title={currentCluster.value?.asked}>
       <span class="health-dot" aria-hidden="true" />
-      <span>{text}</span>
+      <span>{health.sentence}</span>
     </a>
   );
 }

@@ -4,6 +4,10 @@ import { settings } from '../state/settings.js';
 
 type Method = Call['method'] | 'PATCH';
 
+const PROBE_EVERY_MS = 3_000;
+/** A probe may wait for one of the browser's six connections, which other requests hold for up to `--request-timeout`. */
+const PROBE_TIMEOUT_MS = 10_000;
+
 export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** A text is sent as JSON, unless `headers` has another type. */
@@ -56,12 +60,34 @@ export async function request(method: Method, path: string, options: RequestOpti
     });
   } catch (error) {
     if (aborted?.aborted === true) throw error;
-    throw new ApiError(0, 'no_answer', `The node at ${location.host} does not answer.`);
+    throw noAnswer();
   }
   if (response.ok) return response;
   const error = await errorOf(response);
   if (error.code === 'unauthenticated' && options.isLoginOptional !== true) isLoginNeeded.value = true;
   throw error;
+}
+
+/**
+ * Rejects when the node stops answering, or after `ended`. A request can be slow for good reasons, so the time limit
+ * applies to a liveness check and not to the request.
+ */
+export async function untilSilent(ended: AbortSignal): Promise<never> {
+  for (;;) {
+    await new Promise((resolve) => setTimeout(resolve, PROBE_EVERY_MS));
+    ended.throwIfAborted();
+    await fetch('/livez', { cache: 'no-store', signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }).catch(() => {
+      throw noAnswer();
+    });
+  }
+}
+
+function noAnswer(): ApiError {
+  return new ApiError(0, 'no_answer', `The node at ${location.host} does not answer.`);
+}
+
+export function isForbidden(error: unknown): boolean {
+  return error instanceof ApiError && error.code === 'forbidden';
 }
 
 export async function requestJson<T>(method: Method, path: string, options: RequestOptions = {}): Promise<T> {

@@ -5,6 +5,7 @@ import * as calls from '../../client/management/calls.js';
 import { clusterNow } from '../api/cluster-time.js';
 import { isLoginNeeded, send } from '../api/request.js';
 import { sentenceOf } from '../cluster/backup-state.js';
+import { backupPoller } from '../cluster/current-cluster.js';
 import { backupStatusSnippets, startBackupSnippets, stopBackupSnippets } from '../code/admin-snippets.js';
 import { CodeButton } from '../code/code-button.js';
 import { Button } from '../parts/button.js';
@@ -14,12 +15,9 @@ import { PageHead } from '../parts/page-head.js';
 import { Failure, PendingPage } from '../parts/states.js';
 import { showToast } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
-import { usePolledCall } from '../state/poll.js';
 import { session, useAccessBlocked } from '../state/session.js';
 import { isEncrypted, RestoreCommands } from './restore-commands.js';
 import { planOf, StartDialog } from './start-dialog.js';
-
-const EVERY_MS = 2_000;
 
 const NO_BACKUP = 'A backup copies all keys once a day, and the changes every 5 s. You can restore to any second.';
 const HEADLINES = {
@@ -32,7 +30,9 @@ const HEADLINES = {
 } as const;
 
 export function BackupsView(): JSX.Element {
-  const { value: backup, error, again } = usePolledCall(calls.getBackup, EVERY_MS);
+  const backup = backupPoller.value.value;
+  const error = backupPoller.error.value;
+  const again = (): void => void backupPoller.refresh();
   const [dialog, setDialog] = useState<'start' | 'stop' | null>(null);
   const blocked = useAccessBlocked('backup');
   const close = (): void => setDialog(null);

@@ -1,14 +1,11 @@
 import type { JSX } from 'preact';
 import type { Backup } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
 import { ago, clockTime, count } from '../parts/text.js';
-import { usePolledCall } from '../state/poll.js';
-
-const EVERY_MS = 5_000;
+import { backupPoller } from './current-cluster.js';
 
 /** Renders nothing if the user may not see the backup. */
 export function BackupState(): JSX.Element | null {
-  const { value } = usePolledCall(calls.getBackup, EVERY_MS);
+  const { value } = backupPoller.value;
   if (value === null) return null;
   return (
     <section class="card" aria-labelledby="backup-title">

@@ -30,21 +30,17 @@ export function ClusterView(): JSX.Element {
   const blocked = useBlocked('admin');
   const state = currentCluster.value;
   const health = currentHealth.value;
-  const error = clusterError.value;
-  if (state === null || health === null)
-    return <PendingPage what="the cluster" error={error} onRetry={readClusterAgain} />;
+  if (health === null) return <PendingPage what="the cluster" error={clusterError.value} onRetry={readClusterAgain} />;
+  const head = { role: 'status', level: health.level, title: health.sentence, text: health.advice } as const;
+  if (state === null)
+    return (
+      <main class="page">
+        <PageHead {...head} />
+      </main>
+    );
   return (
     <main class="page">
-      <PageHead
-        role="status"
-        level={error === null ? health.level : 'stale'}
-        title={error === null ? health.sentence : `${state.asked} does not answer`}
-        text={
-          error === null
-            ? health.advice
-            : 'This page shows the last state that the node reported. The console keeps retrying.'
-        }
-      >
+      <PageHead {...head}>
         <Button icon="plus" onClick={() => setDialog('add')}>
           Add a node
         </Button>

@@ -1,10 +1,13 @@
 import { computed } from '@preact/signals';
 import * as calls from '../../client/management/calls.js';
 import { noteClockSteps, noteClusterTime } from '../api/cluster-time.js';
-import { ApiError, send } from '../api/request.js';
-import { route } from '../state/address.js';
+import { currentMirror } from '../api/mirror.js';
+import { isForbidden, send } from '../api/request.js';
+import { route, type View } from '../state/address.js';
 import { poller } from '../state/poll.js';
-import { clusterState, healthOf, type ClusterState } from './health.js';
+import { hasRight, type Right } from '../state/session.js';
+import { clusterState, healthOf, type ClusterState, type Health } from './health.js';
+import { healthAfter, stateAfter } from './failed-poll.js';
 
 const EVERY_MS = 1_500;
 /** Other views show only the health summary, and poll less often. */
@@ -17,12 +20,44 @@ async function read(signal: AbortSignal): Promise<ClusterState> {
   return clusterState(views);
 }
 
-function pauseMs(error: unknown): number | null {
-  if (error instanceof ApiError && error.code === 'forbidden') return null;
-  return route.peek().view === 'cluster' ? EVERY_MS : ELSEWHERE_MS;
+/** A right may come back, so a refusal ends the polling only in the header of a user who has no such view. */
+function pauseMs(view: View, right: Right, error: unknown): number | null {
+  if (route.peek().view === view) return EVERY_MS;
+  return isForbidden(error) && !hasRight(right) ? null : ELSEWHERE_MS;
 }
 
-const cluster = poller(read, pauseMs);
-export const { value: currentCluster, error: clusterError, follow: followCluster } = cluster;
+const cluster = poller(read, (error) => pauseMs('cluster', 'metrics', error));
+export const backupPoller = poller(
+  (signal) => send(calls.getBackup, { signal }),
+  (error) => pauseMs('backups', 'backup', error),
+);
+
+export const clusterError = cluster.error;
 export const readClusterAgain = (): void => void cluster.refresh();
-export const currentHealth = computed(() => (currentCluster.value === null ? null : healthOf(currentCluster.value)));
+
+export function followCluster(): () => void {
+  const stops = [cluster.follow(), backupPoller.follow()];
+  return () => stops.forEach((stop) => stop());
+}
+
+export const currentCluster = computed((): ClusterState | null => {
+  const [state, error] = [cluster.value.value, cluster.error.value];
+  return state === null || error === null ? state : stateAfter(error, state);
+});
+
+/** Null before the first response, and if the user may not see the cluster. */
+export const currentHealth = computed((): Health | null => {
+  const [state, error] = [cluster.value.value, cluster.error.value];
+  if (error !== null) return isForbidden(error) ? null : healthAfter(error, state);
+  if (state === null) return null;
+  const health = healthOf(state);
+  const trouble = backupPoller.value.value?.trouble;
+  // The backup of a mirror waits for a promotion, and reports that as trouble.
+  const isFailing = typeof trouble === 'string' && currentMirror.value?.role === 'source';
+  if (!isFailing || health.level === 'bad' || health.level === 'warning') return health;
+  return {
+    level: 'warning',
+    sentence: 'The backup is failing',
+    advice: 'The cluster serves. The Backups page shows the cause.',
+  };
+});

@@ -24,7 +24,7 @@ const MAX_NAMES_LENGTH = 40;
 export interface NodeState {
   readonly id: string;
   readonly zone: string | null;
-  readonly state: 'serving' | 'not ready' | 'no answer';
+  readonly state: 'serving' | 'not ready' | 'no answer' | 'unknown';
   /** Why it does not answer. */
   readonly reason: string | null;
   /** Null if any node that answers is connected to it. */
@@ -85,7 +85,7 @@ export interface ClusterState {
 }
 
 export interface Health {
-  readonly level: 'good' | 'moving' | 'warning' | 'bad';
+  readonly level: 'good' | 'moving' | 'warning' | 'bad' | 'stale';
   readonly sentence: string;
   readonly advice: string;
 }

@@ -132,8 +132,12 @@ function StateLabel({ node }: { readonly node: NodeState }): JSX.Element {
   const moves = (member?.toCome ?? 0) + (member?.toGo ?? 0);
   const isLeaving = member !== null && member.state !== 'active';
   const text = state !== 'serving' ? state : isLeaving ? member.state : moves > 0 ? 'moving' : 'serving';
-  const look =
-    state === 'no answer' ? 'bad' : state === 'not ready' ? 'warning' : text === 'serving' ? 'good' : 'moving';
+  const look = {
+    'no answer': 'bad',
+    'not ready': 'warning',
+    unknown: '',
+    serving: text === 'serving' ? 'good' : 'moving',
+  }[state];
   return (
     <span class={`label ${look}`}>
       {text}

@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
 import type { List } from '../../client/management/bodies.js';
 import type { Call } from '../../client/management/calls.js';
-import { send } from '../api/request.js';
+import { isForbidden, send, untilSilent } from '../api/request.js';
 
 type Read<T> = (signal: AbortSignal) => Promise<T>;
 
@@ -17,8 +17,8 @@ export interface Polled<T> extends Loaded<T> {
 }
 
 /**
- * Polls while somebody follows and the page is visible. The value stays when a later request fails.
- * `pauseMs` gets the error of the last request, and returns null to end the polling.
+ * Polls while somebody follows and the page is visible. The value stays when a later request fails, unless
+ * the user has lost the right to see it. `pauseMs` gets the error of the last request, and returns null to end the polling.
  */
 export function poller<T>(read: Read<T>, pauseMs: (error: unknown) => number | null) {
   const value = signal<T | null>(null);
@@ -37,9 +37,10 @@ export function poller<T>(read: Read<T>, pauseMs: (error: unknown) => number | n
   const refresh = async (): Promise<void> => {
     cancel();
     const { signal: stopped } = (current = new AbortController());
-    const result = await settled(read(stopped));
+    const result = await settled(Promise.race([read(stopped), untilSilent(stopped)]));
     if (stopped.aborted) return;
-    value.value = result.value ?? value.peek();
+    current.abort();
+    if (result.error === null || isForbidden(result.error)) value.value = result.value;
     error.value = result.error;
     later();
   };
