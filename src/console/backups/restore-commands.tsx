@@ -21,14 +21,24 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
   const [scope, setScope] = useState<keyof typeof SCOPES>('new');
   const [typedTarget, setTarget] = useState('');
   const [prefix, setPrefix] = useState('');
-  const [time, setTime] = useState('');
+  // The time is null while it is typed only in part.
+  const [time, setTime] = useState<string | null>('');
+  // Such a field has the value '', as an empty one has, and it fires no input event.
+  const readTime = ({ currentTarget: input }: { readonly currentTarget: HTMLInputElement }): void =>
+    setTime(input.validity.valid ? input.value : null);
   const [isDryRun, setDryRun] = useState(true);
   const [hasUsers, setUsers] = useState(false);
   const target = backup.address ?? (typedTarget.trim() || 'TARGET');
-  const timeMs = new Date(time).getTime();
+  const timeMs = new Date(time ?? '').getTime();
   const to = Number.isNaN(timeMs) ? 'newest' : new Date(timeMs).toISOString();
   const untilMs = Date.parse(backup.restorableUntil ?? '');
   const keys = { 'key-file': isEncrypted(backup) && 'KEY_FILE' };
+  const placeholders = {
+    TARGET: "the backup's folder or S3 address",
+    PREFIX: 'the prefix of the keys to restore',
+    KEY_FILE: `the path of a file that contains the encryption key ${backup.key}`,
+    NEW_CLUSTER_URL: 'the URL of a node of the new cluster, such as http://10.0.0.5:8080',
+  };
   const restore = backupFilesCommand('restore', target, backup.endpoint, {
     to,
     prefix: scope === 'prefix' && (prefix || 'PREFIX'),
@@ -58,8 +68,10 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
               <input
                 type="datetime-local"
                 step={1}
-                value={time}
-                onInput={(event) => setTime(event.currentTarget.value)}
+                max="9999-12-31T23:59:59"
+                onInput={readTime}
+                onKeyUp={readTime}
+                onBlur={readTime}
               />
             </label>
           </div>
@@ -71,18 +83,22 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
               Users and roles too
             </Checkbox>
           )}
-          <Code text={restore} label="Copy the command to restore" />
+          {time === null ? (
+            <p class="warning" role="alert">
+              The time is incomplete. Fill in all its parts, or clear them for the latest state.
+            </p>
+          ) : (
+            <Code text={restore} label="Copy the command to restore" placeholders={placeholders} />
+          )}
           {timeMs > untilMs && <p class="warning">The backup reaches only up to {clockTime(untilMs)} so far.</p>}
           {scope !== 'new' && (
             <p class="warning">
               The restore deletes the keys that did not exist at the chosen time.
-              {to === 'newest' && ' To undo a mistake, choose a time before it: the newest state may include it.'}
+              {time === '' && ' To undo a mistake, choose a time before it: the newest state may include it.'}
             </p>
           )}
           <p class="note">
             Run it on a machine that can read the target. It writes to the cluster that <code>--url</code> names.
-            {isEncrypted(backup) &&
-              ` Replace KEY_FILE with the path of a file that contains the encryption key ${backup.key}.`}
             {backup.address === null && ' For an encrypted backup, add --key-file.'}
           </p>
         </div>

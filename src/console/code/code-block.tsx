@@ -31,14 +31,31 @@ export function SameAsCode({ snippets }: { readonly snippets: Snippets }): JSX.E
   );
 }
 
-export function Code({ text, label = 'Copy' }: { readonly text: string; readonly label?: string }): JSX.Element {
+interface CodeProps {
+  readonly text: string;
+  readonly label?: string;
+  /** What to put in place of each word. Words that `text` lacks are not mentioned. */
+  readonly placeholders?: Readonly<Record<string, string>>;
+}
+
+export function Code({ text, label = 'Copy', placeholders = {} }: CodeProps): JSX.Element {
+  const words = text.split(' ');
   return (
-    <div class="code">
-      <pre tabIndex={0} aria-label="Code">
-        {text}
-      </pre>
-      <CopyButton text={text} label={label} />
-    </div>
+    <>
+      <div class="code">
+        <pre tabIndex={0} aria-label="Code">
+          {text}
+        </pre>
+        <CopyButton text={text} label={label} />
+      </div>
+      {Object.keys(placeholders)
+        .filter((word) => words.includes(word))
+        .map((word) => (
+          <p key={word} class="note">
+            Replace <code>{word}</code> with {placeholders[word]}.
+          </p>
+        ))}
+    </>
   );
 }
 

@@ -54,16 +54,17 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
   const selection = { prefix, filter: fromRelaxedJson(filter).json, timeout, signal: stop.signal };
   const { value: found, error } = useLoaded(() => writeByFilter({ ...selection, dryRun: true }), [form]);
   const [typed, setTyped] = useState('');
+  const patch = fromRelaxedJson(typed).json;
   const [progress, setProgress] = useState<FilteredWriteResult | null>(null);
   const whyBlocked = (): string | null => {
     if (found === null) return error === null ? 'Counting the keys' : 'The keys could not be counted';
-    if (isPatch) return syntaxProblem(typed) === null ? null : 'Type a patch in JSON first';
+    if (isPatch) return syntaxProblem(patch) === null ? null : 'Type a patch in JSON first';
     return typed === 'delete' ? null : 'Type "delete" first';
   };
   const run = async (): Promise<void> => {
     if (found === null || whyBlocked() !== null) return;
     // With the revision of the count, a second attempt after an error patches no key twice.
-    const request = { ...selection, ifUnchangedSince: found.revision, ...(isPatch && { patch: typed }) };
+    const request = { ...selection, ifUnchangedSince: found.revision, ...(isPatch && { patch }) };
     report(isPatch ? 'Patched' : 'Deleted', await writeByFilter(request, setProgress));
     onChanged();
   };
