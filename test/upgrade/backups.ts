@@ -75,8 +75,8 @@ export function assertRestored(found: State, expected: State): void {
     if (key === 'state{etcd}') return [key, found[key]];
     const isFlattened = stored.contentType === 'application/json' && found[key]?.value.includes('\n') === false;
     const line = isFlattened ? stored.value.replaceAll('\n', ' ') : stored.value;
-    // A restore grants each lease anew. Authentication is off meanwhile, so the lease gets no owner.
-    const value = key.startsWith('leases{etcd}') ? line.replace(',"owner":"admin"', '') : line;
+    // A restore grants each lease anew. The user who restores becomes its owner.
+    const value = key.startsWith('leases{etcd}') ? JSON.stringify({ ...JSON.parse(line), owner: 'admin' }) : line;
     return [key, { ...stored, value, revision: found[key]?.revision }];
   });
   assert.deepEqual(found, Object.fromEntries(restored));
