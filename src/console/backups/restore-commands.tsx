@@ -37,7 +37,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
     TARGET: "the backup's folder or S3 address",
     PREFIX: 'the prefix of the keys to restore',
     KEY_FILE: `the path of a file that contains the encryption key ${backup.key}`,
-    NEW_CLUSTER_URL: 'the URL of a node of the new cluster, such as http://10.0.0.5:8080',
+    NEW_CLUSTER_URL: 'the URL of a node of the new cluster',
   };
   const restore = backupFilesCommand('restore', target, backup.endpoint, {
     to,
