@@ -95,7 +95,10 @@ function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Elem
             <>
               Create the first administrator by running this command on the node's machine. The command needs to read
               the file admin-token in the node's data directory.
-              <Code text={initCommand()} />
+              <Code
+                text={initCommand()}
+                placeholders={{ DATA_DIR: 'the --data-dir of the node, which is ./data by default' }}
+              />
             </>
           )}
         </li>

@@ -79,7 +79,7 @@ export function replaceKeysSnippets(): Snippets {
 }
 
 export function initCommand(): string {
-  return manage('init', [], { user: 'admin', 'data-dir': './data' });
+  return manage('init', [], { user: 'admin', 'data-dir': 'DATA_DIR' });
 }
 
 export function listSchemasSnippets(): Snippets {
