@@ -289,7 +289,7 @@ test('the slider shows a key and a group as they were, and restores them', { ski
   for (let i = 0; i < 3; i++) await page.getByRole('button', { name: 'Before the previous change' }).click();
   await until('the deleted key is shown', async () => (await names.allTextContents()).join() === 'a,b');
   await page.getByRole('button', { name: 'Restore all' }).click();
-  await page.getByText('brings back').waitFor();
+  await page.getByText('This brings back 1 key, overwrites 1 key and deletes 1 key.').waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'what a restore will do');
   await page.getByRole('button', { name: 'Restore 3 keys' }).click();
   await page.getByText('Restored 3 keys').waitFor();

@@ -3,7 +3,8 @@ import { query } from '../../client/management/calls.js';
 import { elements, exactText, members } from '../json/text.js';
 import { noteClockSteps, noteClusterTime } from './cluster-time.js';
 import { consistency } from './mirror.js';
-import { ApiError, request, requestJson } from './request.js';
+import { ApiError, request, requestJson, type RequestOptions } from './request.js';
+import { writeOnce, type Retries } from './write-once.js';
 
 /** A value as the node stores it. */
 export interface Stored {
@@ -14,10 +15,10 @@ export interface Stored {
   readonly contentType: string;
   /** The text of JSON and of text types, if it is UTF-8. Otherwise null. */
   readonly text: string | null;
-  readonly sizeBytes: number;
+  readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-export interface ListedKey extends Omit<Stored, 'sizeBytes'> {
+export interface ListedKey extends Omit<Stored, 'bytes'> {
   readonly key: string;
   /**
    * The JSON text, or the beginning of another text. Null for other bytes, and for keys without
@@ -50,8 +51,7 @@ export interface PutOptions {
   readonly ttlSeconds?: number | null;
   /** 0: only if there is no such key. */
   readonly ifRevision?: number;
-  /** Makes the write safe to repeat. */
-  readonly idempotencyKey?: string;
+  readonly retries?: Retries;
 }
 
 export type WatchTarget = { readonly key: string } | { readonly prefix: string };
@@ -96,62 +96,62 @@ export async function readKey(key: string, at?: number, signal?: AbortSignal): P
   }
   const type = response.headers.get('Content-Type') ?? '';
   const expiresAt = response.headers.get('X-Cairn-Expires-At');
-  const bytes = await response.arrayBuffer();
+  const bytes = new Uint8Array(await response.arrayBuffer());
   return {
     revision: Number((response.headers.get('ETag') ?? '').replaceAll('"', '')),
     expiresAtMs: expiresAt === null ? null : Date.parse(expiresAt),
     contentType: type === 'application/json' ? '' : type,
     text: isText(type) ? exactText(bytes) : null,
-    sizeBytes: bytes.byteLength,
+    bytes,
   };
 }
 
-export async function readBytes(key: string, at: number): Promise<Blob> {
-  return (await request('GET', keyPath(key) + readQuery({ raw: true, at }))).blob();
+export function isSameValue(a: Stored, b: Stored): boolean {
+  if (a.contentType !== b.contentType || a.bytes.length !== b.bytes.length) return false;
+  return a.bytes.every((byte, i) => byte === b.bytes[i]);
 }
 
 export async function writeKey(key: string, value: string | Blob, options: PutOptions = {}): Promise<number> {
-  const { contentType = '', ttlSeconds = null, ifRevision, idempotencyKey } = options;
+  const { contentType = '', ttlSeconds = null, ifRevision, retries } = options;
   const isJson = contentType === '';
   const ttl = ttlSeconds === null ? '' : `,"ttl":${ttlSeconds}`;
-  const { revision } = await requestJson<{ revision: number }>('PUT', keyPath(key), {
-    headers: { 'Content-Type': isJson ? 'application/json' : contentType, ...writeHeaders(ifRevision, idempotencyKey) },
-    body: typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value,
-  });
+  const headers = { 'Content-Type': isJson ? 'application/json' : contentType, ...condition(ifRevision) };
+  const body = typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value;
+  const revision = await write('PUT', keyPath(key), { headers, body }, retries);
   noteClusterTime(revision);
   // A PUT of raw bytes can't carry a ttl.
   if (isJson || ttlSeconds === null) return revision;
-  return setExpiry(key, ttlSeconds, revision, idempotencyKey && `${idempotencyKey}-ttl`);
+  return setExpiry(key, ttlSeconds, revision, retries);
 }
 
-export async function deleteKey(key: string, ifRevision: number): Promise<number> {
-  const path = keyPath(key);
-  const { revision } = await requestJson<{ revision: number }>('DELETE', path, { headers: writeHeaders(ifRevision) });
-  return revision;
+export function deleteKey(key: string, ifRevision?: number, retries?: Retries): Promise<number> {
+  return write('DELETE', keyPath(key), { headers: condition(ifRevision) }, retries);
 }
 
 /** `ttlSeconds` 0: the key never expires. */
-export async function setExpiry(
-  key: string,
-  ttlSeconds: number,
-  ifRevision?: number,
-  idempotencyKey?: string,
+export function setExpiry(key: string, ttlSeconds: number, ifRevision?: number, retries?: Retries): Promise<number> {
+  const headers = { 'Content-Type': 'application/json-patch+json', ...condition(ifRevision) };
+  return write('PATCH', keyPath(key) + query({ ttl: ttlSeconds }), { headers, body: '[]' }, retries);
+}
+
+/** Returns the revision of the write. */
+async function write(
+  method: 'PUT' | 'PATCH' | 'DELETE',
+  path: string,
+  options: RequestOptions,
+  retries?: Retries,
 ): Promise<number> {
-  const path = keyPath(key) + query({ ttl: ttlSeconds });
-  const { revision } = await requestJson<{ revision: number }>('PATCH', path, {
-    headers: { 'Content-Type': 'application/json-patch+json', ...writeHeaders(ifRevision, idempotencyKey) },
-    body: '[]',
-  });
+  const { revision } = await writeOnce(
+    (headers) =>
+      requestJson<{ revision: number }>(method, path, { ...options, headers: { ...options.headers, ...headers } }),
+    retries,
+  );
   return revision;
 }
 
-export function idempotencyHeader(idempotencyKey: string | undefined): Record<string, string> {
-  return idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey };
-}
-
-function writeHeaders(ifRevision: number | undefined, idempotencyKey?: string): Record<string, string> {
-  const condition = ifRevision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifRevision}"` };
-  return { ...(ifRevision !== undefined && condition), ...idempotencyHeader(idempotencyKey) };
+function condition(ifRevision: number | undefined): Record<string, string> {
+  if (ifRevision === undefined) return {};
+  return ifRevision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifRevision}"` };
 }
 
 export interface HistoryBegin {

@@ -92,7 +92,10 @@ export function isForbidden(error: unknown): boolean {
 
 export async function requestJson<T>(method: Method, path: string, options: RequestOptions = {}): Promise<T> {
   const response = await request(method, path, options);
-  return (await response.json()) as T;
+  return (await response.json().catch((error: unknown) => {
+    // The connection has broken in the middle of the body.
+    throw error instanceof TypeError ? noAnswer() : error;
+  })) as T;
 }
 
 /** Sends a call of the management API. */

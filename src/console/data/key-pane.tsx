@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { query } from '../../client/management/calls.js';
-import { clusterNow, timeMsOf } from '../api/cluster-time.js';
-import { deleteKey, keyPath, type Stored } from '../api/keys.js';
+import { timeMsOf } from '../api/cluster-time.js';
+import { deleteKey, isSameValue, keyPath, readKey, type Stored } from '../api/keys.js';
 import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';
 import { CodeButton, type Action } from '../code/code-button.js';
@@ -27,7 +27,18 @@ import { change } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
 import type { Activity } from './activity.js';
 import { ExpiryDialog } from './expiry-dialog.js';
-import { beginKey, OpenKey, restoreKey, secondsLeft, undo, type Draft, type Replacement } from './open-key.js';
+import {
+  beginKey,
+  expiredAfterSeconds,
+  hasExpired,
+  keyToFocus,
+  OpenKey,
+  restoreKey,
+  secondsLeft,
+  ttlOf,
+  type Draft,
+  type Replacement,
+} from './open-key.js';
 import { PathLinks } from './path-links.js';
 import { refreshTree } from './tree.js';
 import { useNow } from '../state/use-now.js';
@@ -42,6 +53,11 @@ interface PartProps {
   readonly open: OpenKey;
   /** Why the user may not write the key, or null. */
   readonly blocked: string | null;
+}
+
+interface PresentProps extends PartProps {
+  /** The current value as "Compare with now" has last shown it. It is not loaded until then. */
+  readonly present: OpenKey;
 }
 
 export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Element {
@@ -59,7 +75,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
   const newest = activity.marks.value.at(-1);
   useEffect(() => {
     if (newest !== undefined) open.heardOf(newest.revision);
-  }, [open, newest]);
+  }, [open, newest, open.isSaving.value]);
 
   const isLive = activity.isLive.value;
   useEffect(() => {
@@ -71,6 +87,8 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
 
   const stored = open.stored.value;
   const isPast = open.at !== undefined;
+  const present = useMemo(() => new OpenKey(name, undefined), [name, isPast]);
+  useEffect(() => () => present.close(), [present]);
 
   return (
     <section class="pane" aria-label={`Key ${name}`}>
@@ -79,13 +97,13 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
           <PathLinks text={name} />
           <CopyButton text={name} label="Copy the key" />
         </div>
-        <div class="actions">
+        <div class="actions" onClickCapture={ignoreSecondClick}>
           {isPast && (
             <Button isPressed={isCompared} onClick={() => setCompared(!isCompared)}>
               Compare with now
             </Button>
           )}
-          <WriteButtons open={open} blocked={blocked} />
+          <WriteButtons open={open} present={present} blocked={blocked} />
           <CodeButton actions={() => actionsOf(open)} />
         </div>
       </header>
@@ -94,7 +112,8 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
       {open.isConflict.value && (
         <Conflict
           noun="key"
-          theirs={stored}
+          theirs={stored && { text: stored.text ?? `(${summary(stored)})` }}
+          expiredAfterSeconds={stored === null ? expiredAfterSeconds(open.draft.value?.base ?? null) : null}
           mine={open.draft.value?.text ?? null}
           isJson={open.isJson.value && open.problem.value === null}
           onDiscard={() => open.discard()}
@@ -104,7 +123,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
       {open.saveError.value !== null && <Failure error={open.saveError.value} isSmall />}
 
       <div class="pane-body">
-        <Body open={open} blocked={blocked} isCompared={isCompared} />
+        <Body open={open} present={present} blocked={blocked} isCompared={isCompared} />
       </div>
 
       {isExpiryOpen && stored !== null && (
@@ -119,14 +138,20 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
   );
 }
 
-function WriteButtons({ open, blocked }: PartProps): JSX.Element {
+/** The first click of a double click changes the buttons, so the second click would land on another one. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail > 1) event.stopPropagation();
+}
+
+function WriteButtons({ open, present, blocked }: PresentProps): JSX.Element {
   const { at } = open;
   const isStored = open.stored.value !== null;
   const hasDraft = open.draft.value !== undefined;
   if (at !== undefined) {
-    const onClick = (): void => void restore(open, at).catch(showError);
+    const whyNotRestored = open.state.value === 'ready' ? blocked : 'The past value has not been loaded';
+    const onClick = (): void => void restore(open, at, present).catch(showError);
     return (
-      <Button kind={isStored ? 'primary' : 'plain'} icon="restore" blocked={blocked} onClick={onClick}>
+      <Button kind={isStored ? 'primary' : 'plain'} icon="restore" blocked={whyNotRestored} onClick={onClick}>
         {isStored ? 'Restore' : 'Delete it again'}
       </Button>
     );
@@ -147,13 +172,13 @@ function WriteButtons({ open, blocked }: PartProps): JSX.Element {
   );
 }
 
-function Body({ open, blocked, isCompared }: PartProps & { readonly isCompared: boolean }): JSX.Element {
+function Body({ open, present, blocked, isCompared }: PresentProps & { readonly isCompared: boolean }): JSX.Element {
   const { key: name, at } = open;
   const stored = open.stored.value;
   const isPast = at !== undefined;
   if (open.state.value === 'loading') return <Loading what={`the value of ${name}`} />;
   if (open.state.value === 'failed') return <Failure error={open.error.value} onRetry={() => void open.load()} />;
-  if (isPast && isCompared) return <Comparison name={name} then={stored} />;
+  if (isPast && isCompared) return <Comparison present={present} then={stored} />;
   if (stored === null && open.draft.value === undefined) {
     return isPast ? (
       <Empty icon="key" title="There was no such key at this moment">
@@ -177,6 +202,7 @@ function Body({ open, blocked, isCompared }: PartProps & { readonly isCompared: 
       label={`Value of ${name}`}
       violations={violationsOf(open.saveError.value)}
       onChange={(text) => open.edit(text)}
+      onFocused={!isPast && keyToFocus.value === name ? () => (keyToFocus.value = null) : undefined}
     />
   );
 }
@@ -185,7 +211,7 @@ function sayUndoable(open: OpenKey, text: string, change: Replacement, discarded
   showToast(text, {
     label: 'Undo',
     async run() {
-      await undo(open.key, change);
+      await restoreKey(open.key, change.replaced, change.revision);
       void refreshTree();
       await open.load();
       if (discarded !== undefined) open.bringBack(discarded);
@@ -216,8 +242,16 @@ async function remove(open: OpenKey): Promise<void> {
   sayUndoable(open, `Deleted ${open.key}`, { replaced: stored, revision: 0 }, discarded);
 }
 
-async function restore(open: OpenKey, at: number): Promise<void> {
-  const restored = await restoreKey(open.key, at);
+async function restore(open: OpenKey, at: number, present: OpenKey): Promise<void> {
+  const wasCompared = present.state.peek() === 'ready';
+  const replaced = wasCompared ? present.stored.peek() : await readKey(open.key);
+  const revision = await restoreKey(open.key, open.stored.peek(), replaced?.revision ?? 0, at).catch(
+    (error: unknown) => {
+      if (wasCompared) void present.load();
+      throw error;
+    },
+  );
+  const restored = { replaced, revision };
   void refreshTree();
   change({ at: undefined });
   sayUndoable(open, `Restored ${open.key} to its state at ${clockTime(timeMsOf(at))}`, restored);
@@ -232,12 +266,13 @@ function whyNotSaved(open: OpenKey): string | null {
 function actionsOf(open: OpenKey): Action[] {
   const { key: name, at } = open;
   const { value: stored } = open.stored;
-  const base = open.draft.value === undefined ? stored : open.draft.value.base;
-  const ttlSeconds = secondsLeft(base);
+  const draft = open.draft.value;
+  const base = draft === undefined ? stored : draft.base;
+  const ttlSeconds = draft === undefined ? secondsLeft(stored) : ttlOf(draft);
   const ttl = ttlSeconds === null ? null : Math.ceil(ttlSeconds);
   if (at !== undefined) {
     // The page does not restore what has expired either.
-    const isThere = stored !== null && (stored.expiresAtMs === null || stored.expiresAtMs > clusterNow());
+    const isThere = stored !== null && !hasExpired(stored);
     return [
       ['Read the value as it was', getSnippets(name, at)],
       ...(isThere ? [['Restore it', restoreSnippets(name, at, stored.contentType, ttl)] as const] : []),
@@ -280,7 +315,7 @@ function Facts({ open, stored, blocked, onExpiry }: FactsProps): JSX.Element {
       </div>
       <div>
         <dt>Size</dt>
-        <dd>{bytes(stored.sizeBytes)}</dd>
+        <dd>{bytes(stored.bytes.length)}</dd>
       </div>
       <div>
         <dt>Type</dt>
@@ -306,20 +341,26 @@ function Facts({ open, stored, blocked, onExpiry }: FactsProps): JSX.Element {
   );
 }
 
-function Comparison({ name, then }: { readonly name: string; readonly then: Stored | null }): JSX.Element {
-  const present = useMemo(() => new OpenKey(name, undefined), [name]);
-  useEffect(() => {
-    void present.load();
-    return () => present.close();
-  }, [present]);
+function Comparison({ present, then }: { readonly present: OpenKey; readonly then: Stored | null }): JSX.Element {
+  useEffect(() => void present.load(), [present]);
   if (present.state.value === 'loading') return <Loading what="the present value" />;
   if (present.state.value === 'failed')
     return <Failure error={present.error.value} onRetry={() => void present.load()} />;
   const now = present.stored.value;
+  const differsOnlyInType = then?.text === now?.text && then?.contentType !== now?.contentType;
+  if (then?.text === null || now?.text === null || differsOnlyInType) {
+    const isSame = then !== null && now !== null && isSameValue(then, now);
+    const difference = `The values differ. Then: ${summary(then)}. Now: ${summary(now)}.`;
+    return <p class="note">{isSame ? 'Both values are the same.' : difference}</p>;
+  }
   const isJson = (then?.contentType ?? '') === '' && (now?.contentType ?? '') === '';
   return (
     <Diff before={then?.text ?? null} after={now?.text ?? null} isJson={isJson} label="What has changed since then" />
   );
+}
+
+function summary(stored: Stored | null): string {
+  return stored === null ? 'no value' : `${bytes(stored.bytes.length)} of ${stored.contentType || 'JSON'}`;
 }
 
 function Bytes({ name, stored, at }: Omit<KeyPaneProps, 'activity'> & { readonly stored: Stored }): JSX.Element {
@@ -327,11 +368,7 @@ function Bytes({ name, stored, at }: Omit<KeyPaneProps, 'activity'> & { readonly
   const isImage = /^image\/(?!svg)/.test(stored.contentType);
   return (
     <div class="bytes">
-      {isImage ? (
-        <img src={address} alt={`The value of ${name}`} />
-      ) : (
-        <p>{`${bytes(stored.sizeBytes)} of ${stored.contentType}`}</p>
-      )}
+      {isImage ? <img src={address} alt={`The value of ${name}`} /> : <p>{summary(stored)}</p>}
       <a class="button plain" href={address} download={name.split(/[/:]/).at(-1)}>
         Download
       </a>

@@ -24,22 +24,27 @@ interface KeyTableProps {
 }
 
 interface Loaded extends Pick<KeyPage, 'items' | 'cursor' | 'unreadable'> {
-  readonly pages: number;
+  readonly at: number | undefined;
 }
 
 const PAGE_KEYS = 60;
+const MAX_PAGE_KEYS = 10_000;
 const ROW_PX = 34;
 /** The widest column of names, in characters. */
 const WIDEST_NAME = 40;
 const PREVIEW_CHARACTERS = 240;
 /** A table whose keys change all the time is read again once in this time. */
 const REFRESH_MS = 1_000;
+/** A long table pauses this many times as long as its last read took, so that it cannot keep the node busy. */
+const PAUSE_FACTOR = 4;
 
 export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }: KeyTableProps): JSX.Element {
   const [loaded, setLoaded] = useState<Loaded | null>(null);
   const [error, setError] = useState<unknown>(null);
   const [attempt, setAttempt] = useState(0);
-  const isLoadingMore = useRef(false);
+  /** Null while a read is under way. */
+  const [pauseMs, setPauseMs] = useState<number | null>(null);
+  const requestedCursor = useRef<string | null>(null);
   const now = useNow();
   const blocked = useBlocked('write', { prefix });
 
@@ -49,8 +54,14 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   useEffect(() => {
     const stopped = new AbortController();
     setError(null);
-    readRange({ prefix, at, limit: PAGE_KEYS }, stopped.signal).then(
-      ({ items, cursor, unreadable }) => setLoaded({ items, cursor, unreadable, pages: 1 }),
+    setPauseMs(null);
+    const startedMs = performance.now();
+    const rows = loaded !== null && loaded.at === at ? loaded.items.length + loaded.unreadable : 0;
+    readRows(prefix, at, rows, stopped.signal).then(
+      (next) => {
+        setLoaded(next);
+        setPauseMs(Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - startedMs)));
+      },
       (thrown: unknown) => {
         if (!stopped.signal.aborted) setError(thrown);
       },
@@ -62,41 +73,31 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   }, [attempt]);
 
   const isLive = activity.isLive.value;
-  const isFirstPage = loaded?.pages === 1;
   useEffect(() => {
     // After a long pause the watch does not tell what has changed meanwhile.
-    if (isLive && (error !== null || isFirstPage)) setAttempt((last) => last + 1);
+    if (isLive && (error !== null || (loaded !== null && at === undefined))) setAttempt((last) => last + 1);
   }, [isLive]);
 
   const newest = activity.marks.value.at(-1)?.revision ?? 0;
   const seen = useRef(newest);
   useEffect(() => {
-    if (at !== undefined || !isFirstPage || newest <= seen.current) return;
+    if (at !== undefined || pauseMs === null || newest <= seen.current) return;
     const timer = setTimeout(() => {
       seen.current = newest;
       setAttempt((last) => last + 1);
-    }, REFRESH_MS);
+    }, pauseMs);
     return () => clearTimeout(timer);
-  }, [at, isFirstPage, attempt, newest > seen.current]);
+  }, [at, pauseMs, attempt, newest > seen.current]);
 
   const cursor = loaded?.cursor ?? null;
   const more = useCallback(() => {
-    if (cursor === null || isLoadingMore.current) return;
-    isLoadingMore.current = true;
+    if (cursor === null || requestedCursor.current === cursor) return;
+    requestedCursor.current = cursor;
     readRange({ prefix, at, limit: PAGE_KEYS, cursor })
       .then((next) => {
-        setLoaded((last) =>
-          last?.cursor !== cursor
-            ? last
-            : {
-                items: [...last.items, ...next.items],
-                cursor: next.cursor,
-                pages: last.pages + 1,
-                unreadable: last.unreadable + next.unreadable,
-              },
-        );
+        setLoaded((last) => (last?.cursor === cursor ? withPage(last, next) : last));
       }, setError)
-      .finally(() => (isLoadingMore.current = false));
+      .finally(() => (requestedCursor.current = null));
   }, [prefix, at, cursor]);
 
   if (!isMirrored(prefix)) {
@@ -160,6 +161,20 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
       />
     </>
   );
+}
+
+/** Reads a page, or as many pages as it takes to have `rows` rows again, from one snapshot. */
+async function readRows(prefix: string, at: number | undefined, rows: number, signal: AbortSignal): Promise<Loaded> {
+  let loaded: Loaded = { at, items: [], cursor: null, unreadable: 0 };
+  const limit = Math.min(Math.max(rows, PAGE_KEYS), MAX_PAGE_KEYS);
+  do {
+    loaded = withPage(loaded, await readRange({ prefix, at, limit, cursor: loaded.cursor ?? undefined }, signal));
+  } while (loaded.cursor !== null && loaded.items.length + loaded.unreadable < rows);
+  return loaded;
+}
+
+function withPage(loaded: Loaded, { items, cursor, unreadable }: KeyPage): Loaded {
+  return { at: loaded.at, items: [...loaded.items, ...items], cursor, unreadable: loaded.unreadable + unreadable };
 }
 
 function openTarget(): ReturnType<typeof route.peek> {

@@ -1,7 +1,8 @@
 import { batch, computed, signal } from '@preact/signals';
-import { clusterNow } from '../api/cluster-time.js';
-import { deleteKey, readBytes, readKey, writeKey, type Stored } from '../api/keys.js';
+import { clusterNow, timeMsOf } from '../api/cluster-time.js';
+import { deleteKey, isSameValue, readKey, writeKey, type Stored } from '../api/keys.js';
 import { ApiError } from '../api/request.js';
+import { isUnknownOutcome } from '../api/write-once.js';
 import { keyWord } from '../code/snippets.js';
 import { compact, indented } from '../json/text.js';
 import { syntaxProblem } from '../json/syntax.js';
@@ -14,7 +15,14 @@ export interface Draft {
   readonly text: string;
   /** What the text was changed from. Null: there was no such key. */
   readonly base: Stored | null;
+  /** The deleted or expired version that the draft creates again, with the same type and an expiry if it had one. */
+  readonly gone?: Stored | null;
+  /** The value of a save whose outcome is unknown. */
+  readonly unconfirmed?: string;
 }
+
+/** The key whose editor takes the focus as soon as it is shown. */
+export const keyToFocus = signal<string | null>(null);
 
 export const hasDrafts = computed(() => drafts.value.size > 0);
 
@@ -27,8 +35,10 @@ export function hasDraft(key: string): boolean {
 }
 
 const NEW_TEXT = '{\n  \n}';
+/** The page's estimate of the cluster's clock is late by the time that a response takes. */
+const CLOCK_LAG_MS = 2_000;
 
-/** What a change has replaced, so that it can be undone. */
+/** What a change has replaced. Undo writes this copy, so it does not depend on the history. */
 export interface Replacement {
   /** Null: there was no such key. */
   readonly replaced: Stored | null;
@@ -65,7 +75,7 @@ export class OpenKey {
     return draft !== undefined && this.state.value === 'ready' && draft.base?.revision !== this.stored.value?.revision;
   });
   readonly text = computed(() => this.draft.value?.text ?? shownText(this.stored.value));
-  readonly isJson = computed(() => (this.stored.value?.contentType ?? '') === '');
+  readonly isJson = computed(() => ((this.stored.value ?? originOf(this.draft.value))?.contentType ?? '') === '');
   readonly problem = computed(() => {
     const draft = this.draft.value;
     return draft === undefined || !this.isJson.value ? null : syntaxProblem(draft.text);
@@ -102,7 +112,7 @@ export class OpenKey {
     const known = drafts.peek().get(this.key);
     const base = known === undefined ? this.stored.peek() : known.base;
     const isUnchanged = base !== null && text === shownText(base);
-    this.#setDraft(isUnchanged ? null : { text, base });
+    this.#setDraft(isUnchanged ? null : { ...known, text, base });
   }
 
   discard(): void {
@@ -122,7 +132,7 @@ export class OpenKey {
   /** Rebases the user's draft onto the stored value, which the next save then overwrites. */
   keepMine(): void {
     const draft = this.draft.peek();
-    if (draft !== undefined) this.#setDraft({ ...draft, base: this.stored.peek() });
+    if (draft !== undefined) this.#setDraft({ ...draft, base: this.stored.peek(), gone: originOf(draft) });
     this.saveError.value = null;
   }
 
@@ -134,16 +144,16 @@ export class OpenKey {
     this.isSaving.value = true;
     this.saveError.value = null;
     const { base, text } = draft;
-    const contentType = base?.contentType ?? '';
-    const value = contentType === '' ? storedText(text, base) : text;
+    const contentType = originOf(draft)?.contentType ?? '';
+    const value = valueOf(draft);
     try {
       const revision = await writeKey(this.key, value, {
         contentType,
-        ttlSeconds: secondsLeft(base),
+        ttlSeconds: ttlOf(draft),
         ifRevision: base?.revision ?? 0,
       });
       const expiresAtMs = base?.expiresAtMs ?? null;
-      const written = { revision, expiresAtMs, contentType, text: value, sizeBytes: new Blob([value]).size };
+      const written = { revision, expiresAtMs, contentType, text: value, bytes: new TextEncoder().encode(value) };
       // The user may have typed on, or left the key, while the node was writing.
       const later = drafts.peek().get(this.key);
       batch(() => {
@@ -157,20 +167,27 @@ export class OpenKey {
       const isConflict = error instanceof ApiError && error.code === 'precondition_failed';
       if (isConflict) await this.load();
       else this.saveError.value = error;
+      const later = drafts.peek().get(this.key);
+      if (later !== undefined && isUnknownOutcome(error)) this.#setDraft({ ...later, unconfirmed: value });
       return undefined;
     } finally {
       this.isSaving.value = false;
     }
   }
 
-  /** Drops the untouched draft of a new key. Rebases a draft if another client has changed only the expiry. */
+  /**
+   * Drops the untouched draft of a new key. Rebases a draft if another client has changed only the expiry, or if an
+   * unconfirmed save turns out to have taken effect.
+   */
   #rebaseDraft(stored: Stored | null): void {
     const draft = this.draft.peek();
     if (draft === undefined || stored === null) return;
-    const { base, text } = draft;
+    const { base, text, unconfirmed } = draft;
     if (base === null && text === NEW_TEXT) this.#setDraft(null);
-    else if (base !== null && base.text === stored.text && base.contentType === stored.contentType) {
-      this.#setDraft({ text, base: stored });
+    else if (base !== null && isSameValue(base, stored)) this.#setDraft({ ...draft, base: stored });
+    else if (stored.text === unconfirmed && (stored.expiresAtMs === null) === (ttlOf(draft) === null)) {
+      this.saveError.value = null;
+      this.#setDraft(valueOf(draft) === unconfirmed ? null : { text, base: stored });
     }
   }
 
@@ -193,39 +210,53 @@ export class OpenKey {
 /** Begins a new key with a text in its editor. */
 export function beginKey(key: string): void {
   if (!drafts.peek().has(key)) drafts.value = new Map(drafts.peek()).set(key, { text: NEW_TEXT, base: null });
+  keyToFocus.value = key;
 }
 
 /**
  * Writes an earlier version again, as it was: with its type, and with what is left of its expiry.
- * `ifRevision`: what has to be there now, 0 for no key. By default it replaces anything.
+ * `ifRevision`: what has to be there now, 0 for no key. `at`: when the version was read, if it is from the history.
+ * Returns the new revision, or 0 after a deletion.
  */
-export async function restoreKey(key: string, at: number, ifRevision?: number): Promise<Replacement> {
-  const [then, now] = await Promise.all([readKey(key, at), readKey(key)]);
-  const expected = ifRevision ?? now?.revision ?? 0;
+export async function restoreKey(key: string, then: Stored | null, ifRevision: number, at?: number): Promise<number> {
   if (then === null) {
-    if (now !== null) await deleteKey(key, expected);
-    return { replaced: now, revision: 0 };
+    await deleteKey(key, ifRevision);
+    return 0;
   }
-  if (then.expiresAtMs !== null && then.expiresAtMs <= clusterNow()) {
-    const command = `cairn restore ${keyWord(key)} --at ${at} --ttl 0`;
+  if (hasExpired(then)) {
+    const command = `cairn restore ${keyWord(key)} --at ${at ?? then.revision} --ttl 0`;
     throw new ApiError(
       0,
       'expired',
-      `The value expired at ${clockTime(then.expiresAtMs)}. To restore it without an expiry: ${command}`,
+      `The value expired at ${clockTime(then.expiresAtMs!)}. To restore it without an expiry: ${command}`,
     );
   }
-  const revision = await writeKey(key, then.text ?? (await readBytes(key, at)), {
+  return writeKey(key, then.text ?? new Blob([then.bytes]), {
     contentType: then.contentType,
     ttlSeconds: secondsLeft(then),
-    ifRevision: expected,
+    ifRevision,
   });
-  return { replaced: now, revision };
 }
 
-/** Does nothing if somebody has changed the key since. */
-export async function undo(key: string, { replaced, revision }: Replacement): Promise<void> {
-  if (replaced === null) await deleteKey(key, revision);
-  else await restoreKey(key, replaced.revision, revision);
+export function hasExpired({ expiresAtMs }: Stored): boolean {
+  return expiresAtMs !== null && expiresAtMs <= clusterNow();
+}
+
+/** The version whose type and expiry a draft keeps. */
+function originOf(draft: Draft | undefined): Stored | null {
+  return draft?.base ?? draft?.gone ?? null;
+}
+
+/** A draft keeps the expiry of its key. If the key has expired, it lives again as long as its last version did. */
+export function ttlOf(draft: Draft): number | null {
+  const origin = originOf(draft);
+  return (draft.base === null ? expiredAfterSeconds(origin) : null) ?? secondsLeft(origin);
+}
+
+/** How many seconds a version that is gone has lived, or null if it was deleted before its expiry. */
+export function expiredAfterSeconds(gone: Stored | null): number | null {
+  if (gone === null || gone.expiresAtMs === null || gone.expiresAtMs > clusterNow() + CLOCK_LAG_MS) return null;
+  return Math.max(1, (gone.expiresAtMs - timeMsOf(gone.revision)) / 1000);
 }
 
 export function secondsLeft(stored: Stored | null): number | null {
@@ -250,8 +281,9 @@ function shownText(stored: Stored | null): string {
 const shownTexts = new WeakMap<Stored, string>();
 
 /** A value that was on one line is stored on one line again. */
-function storedText(text: string, base: Stored | null): string {
-  return base === null || isOnOneLine(base) ? compact(text) : text;
+function valueOf(draft: Draft): string {
+  const origin = originOf(draft);
+  return origin === null || isOnOneLine(origin) ? compact(draft.text) : draft.text;
 }
 
 function isOnOneLine({ text, contentType }: Stored): boolean {

@@ -1,13 +1,18 @@
 import type { JSX } from 'preact';
-import { clusterNow, timeMsOf } from '../api/cluster-time.js';
-import { readKey, readRange } from '../api/keys.js';
+import { timeMsOf } from '../api/cluster-time.js';
+import { readKey, readRange, type Stored } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
+import { writeOnce } from '../api/write-once.js';
+import { Code } from '../code/code-block.js';
+import { shell } from '../code/shell-argument.js';
+import { cli } from '../code/snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { showToast } from '../parts/toasts.js';
-import { clockTime, count } from '../parts/text.js';
-import { Pending } from '../parts/states.js';
+import { clockTime, count, visible } from '../parts/text.js';
+import { describedError, Pending } from '../parts/states.js';
 import { change } from '../state/address.js';
 import { useLoaded } from '../state/poll.js';
+import { hasExpired, restoreKey, secondsLeft } from './open-key.js';
 import { refreshTree } from './tree.js';
 
 interface RestoreDialogProps {
@@ -22,10 +27,26 @@ const SHOWN = 100;
 const MAX_RESTORED = 1_000;
 const PAGE_KEYS = 10_000;
 const CONCURRENT_READS = 6;
+const REVIEW = 'Close this dialog and open it again to review the changes.';
+
+/** What a restore does to a key, and the style of that. The list begins with the effects that remove data. */
+const EFFECTS = { deletes: 'delete', overwrites: 'change', 'brings back': 'put', 'leaves out': '' } as const;
+type Effect = keyof typeof EFFECTS;
+
+/** A key of a group that differs from its past state. */
+interface Difference {
+  readonly key: string;
+  effect: Effect;
+  /** The past value. It is null if the key was absent, or if the group is too large to restore. */
+  stored: Stored | null;
+  /** The revision of the key, or 0 if it is absent. */
+  readonly current: number;
+}
 
 export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.Element {
   const { value: found, error } = useLoaded((signal) => differencesSince(prefix, at, signal), [prefix, at]);
-  const number = found?.length ?? 0;
+  const restored = found?.filter(({ effect }) => effect !== 'leaves out') ?? [];
+  const number = restored.length;
   return (
     <Confirm
       title={`Restore ${prefix === '' ? 'all keys' : prefix} to ${clockTime(timeMsOf(at))}`}
@@ -33,65 +54,70 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       blocked={found === null ? 'Comparing the keys' : whyNotRestored(number)}
       onClose={onClose}
       onConfirm={async () => {
-        const leftOut = await restoreGroup(found ?? [], at);
+        await restoreGroup(restored, at);
         change({ at: undefined });
         void refreshTree();
-        const rest =
-          leftOut.length === 0
-            ? ''
-            : `. Left out, as they are not JSON or have expired: ${leftOut.slice(0, 3).join(', ')}`;
-        showToast(`Restored ${count(number - leftOut.length, 'key')}${rest}`);
+        showToast(`Restored ${count(number, 'key')}`);
       }}
     >
       {found === null ? (
         <Pending what="what has changed" error={error} isSmall />
-      ) : number === 0 ? (
+      ) : found.length === 0 ? (
         <p>None of these keys differs from its state at the selected time. There is nothing to restore.</p>
       ) : (
-        <>
-          <p>
-            {count(number, 'key has', 'keys have')} changed since then. All of them are restored in one transaction. If
-            somebody changes one of them meanwhile, nothing is written.
-          </p>
-          <ul class="differences" tabIndex={0} aria-label="What will happen">
-            {found.slice(0, SHOWN).map(({ key, before, current }) => (
-              <li key={key}>
-                <span class={`kind ${current === 0 ? 'put' : before === 0 ? 'delete' : 'change'}`}>
-                  {current === 0 ? 'brings back' : before === 0 ? 'deletes' : 'restores'}
-                </span>
-                {key}
-              </li>
-            ))}
-            {number > SHOWN && <li>and {number - SHOWN} more</li>}
-          </ul>
-        </>
+        <Effects differences={found} />
       )}
+      {number > MAX_RESTORED && prefix !== '' && <Code text={cli(`restore --prefix ${shell(prefix)} --at ${at}`)} />}
     </Confirm>
   );
 }
 
-function whyNotRestored(keys: number): string | null {
-  if (keys === 0) return 'Nothing has changed since then';
-  return keys > MAX_RESTORED
-    ? `At most ${MAX_RESTORED} keys can be restored together. Choose a prefix with fewer keys.`
-    : null;
+function Effects({ differences }: { readonly differences: readonly Difference[] }): JSX.Element {
+  const byEffect = (effect: string): Difference[] => differences.filter((each) => each.effect === effect);
+  const keys = (effect: Effect): JSX.Element => <strong>{count(byEffect(effect).length, 'key')}</strong>;
+  const listed = Object.keys(EFFECTS).flatMap(byEffect).slice(0, SHOWN);
+  return (
+    <>
+      <p>
+        This brings back {keys('brings back')}, overwrites {keys('overwrites')} and deletes {keys('deletes')}.
+        {byEffect('leaves out').length > 0 && <> It leaves out {keys('leaves out')} whose past value has expired.</>}
+      </p>
+      <p>
+        If one of the keys has changed since this list was made, nothing is written. Text and binary values are written
+        last, one by one.
+      </p>
+      <ul class="differences" tabIndex={0} aria-label="What will happen">
+        {listed.map(({ key, effect }) => (
+          <li key={key}>
+            <span class={`kind ${EFFECTS[effect]}`}>{effect}</span>
+            {visible(key)}
+          </li>
+        ))}
+        {differences.length > SHOWN && <li>and {differences.length - SHOWN} more</li>}
+      </ul>
+    </>
+  );
 }
 
-/** A key of a group that differs from its past state. Revision 0 means that the key is or was absent. */
-interface Difference {
-  readonly key: string;
-  readonly before: number;
-  readonly current: number;
+function whyNotRestored(keys: number): string | null {
+  if (keys === 0) return 'There is nothing to restore';
+  return keys > MAX_RESTORED
+    ? `The console restores at most ${count(MAX_RESTORED, 'key')}. Choose a smaller group, or use cairn restore --prefix.`
+    : null;
 }
 
 /** The keys that were written, deleted or created after `at`. */
 async function differencesSince(prefix: string, at: number, signal: AbortSignal): Promise<Difference[]> {
   const [then, now] = await Promise.all([revisions(prefix, at, signal), revisions(prefix, undefined, signal)]);
   const keys = new Set([...then.keys(), ...now.keys()]);
-  return [...keys].flatMap((key) => {
-    const difference = { key, before: then.get(key) ?? 0, current: now.get(key) ?? 0 };
-    return difference.before === difference.current ? [] : [difference];
+  const differences = [...keys].flatMap((key): Difference[] => {
+    const current = now.get(key) ?? 0;
+    if (then.get(key) === current) return [];
+    const effect = current === 0 ? 'brings back' : then.has(key) ? 'overwrites' : 'deletes';
+    return [{ key, effect, stored: null, current }];
   });
+  if (differences.length <= MAX_RESTORED) await readPastValues(differences, at, signal);
+  return differences;
 }
 
 async function revisions(prefix: string, at: number | undefined, signal: AbortSignal): Promise<Map<string, number>> {
@@ -104,38 +130,43 @@ async function revisions(prefix: string, at: number | undefined, signal: AbortSi
   return found;
 }
 
-/**
- * Makes all keys what they were, in one transaction. If one of them changes meanwhile, nothing is
- * written. Returns the keys that were left out: a transaction can't write raw bytes, and a value
- * whose expiry has passed would be gone at once.
- */
-async function restoreGroup(differences: readonly Difference[], at: number): Promise<string[]> {
-  const leftOut: string[] = [];
-  const compare: string[] = [];
-  const success: string[] = [];
-  const waiting = [...differences];
-  const restoreNext = async (): Promise<void> => {
+async function readPastValues(differences: readonly Difference[], at: number, signal: AbortSignal): Promise<void> {
+  const waiting = differences.filter(({ effect }) => effect !== 'deletes');
+  const readNext = async (): Promise<void> => {
     for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-      const name = JSON.stringify(next.key);
-      const stored = next.before === 0 ? null : await readKey(next.key, at);
-      const ttl = stored === null || stored.expiresAtMs === null ? null : (stored.expiresAtMs - clusterNow()) / 1000;
-      if (stored !== null && (stored.contentType !== '' || (ttl !== null && ttl <= 0))) {
-        leftOut.push(next.key);
-        continue;
-      }
-      compare.push(`{"key":${name},"revision":${next.current}}`);
-      if (stored === null) success.push(`{"op":"delete","key":${name}}`);
-      else success.push(`{"op":"put","key":${name},"value":${stored.text}${ttl === null ? '' : `,"ttl":${ttl}`}}`);
+      next.stored = await readKey(next.key, at, signal);
+      if (next.stored === null || hasExpired(next.stored)) next.effect = 'leaves out';
     }
   };
-  await Promise.all(Array.from({ length: CONCURRENT_READS }, restoreNext));
-  if (success.length === 0) return leftOut;
-  const body = `{"compare":[${compare.join()}],"success":[${success.join()}]}`;
-  const answer = await requestJson<{ succeeded: boolean }>('POST', '/api/v1/kv/txn', { body });
-  if (!answer.succeeded)
-    throw new Error(
-      'One of the keys has changed meanwhile, so nothing was written. ' +
-        'Close this dialog and open it again to review the changes.',
-    );
-  return leftOut;
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, readNext));
+}
+
+/**
+ * Makes all keys what they were. One transaction checks that none of them has changed, and writes the JSON values and
+ * the deletions. A transaction can't write raw bytes, so each of those follows in a conditional write of its own.
+ */
+async function restoreGroup(differences: readonly Difference[], at: number): Promise<void> {
+  const success: string[] = [];
+  const raw: Difference[] = [];
+  for (const difference of differences) {
+    const { key, stored } = difference;
+    const name = JSON.stringify(key);
+    const ttl = secondsLeft(stored);
+    // A value that has expired since the list was made is absent, as if it had been restored at once.
+    if (stored === null || hasExpired(stored)) success.push(`{"op":"delete","key":${name}}`);
+    else if (stored.contentType !== '') raw.push(difference);
+    else success.push(`{"op":"put","key":${name},"value":${stored.text}${ttl === null ? '' : `,"ttl":${ttl}`}}`);
+  }
+  const compare = JSON.stringify(differences.map(({ key, current }) => ({ key, revision: current })));
+  const body = `{"compare":${compare},"success":[${success.join()}]}`;
+  const answer = await writeOnce((headers) =>
+    requestJson<{ succeeded: boolean }>('POST', '/api/v1/kv/txn', { body, headers }),
+  );
+  if (!answer.succeeded) throw new Error(`One of the keys has changed meanwhile, so nothing was written. ${REVIEW}`);
+  for (const [done, { key, stored, current }] of raw.entries()) {
+    await restoreKey(key, stored, current, at).catch((error: unknown) => {
+      const progress = `Restored ${success.length + done} of ${count(differences.length, 'key')}, and stopped at ${visible(key)}`;
+      throw new Error(`${progress}: ${describedError(error).text} ${REVIEW}`, { cause: error });
+    });
+  }
 }

@@ -44,6 +44,8 @@ interface EditorProps {
   /** Why the node has refused this text. The line of each is marked. */
   readonly violations?: readonly Violation[];
   readonly onChange: (text: string) => void;
+  /** If this is set, the editor takes the focus and then calls it. */
+  readonly onFocused?: (() => void) | undefined;
 }
 
 const LOOK = EditorView.theme({
@@ -238,6 +240,16 @@ export function Editor(props: EditorProps): JSX.Element {
     const first = current === null ? undefined : diagnosticsOf(current.state, violations)[0];
     if (first !== undefined) current?.dispatch({ effects: EditorView.scrollIntoView(first.from) });
   }, [violations]);
+
+  useEffect(() => {
+    if (props.onFocused === undefined) return;
+    const current = view.current!;
+    // The cursor goes to the end of the last line inside the outer brackets.
+    const { doc } = current.state;
+    current.dispatch({ selection: { anchor: doc.line(Math.max(1, doc.lines - 1)).to } });
+    current.focus();
+    props.onFocused();
+  }, [props.onFocused]);
 
   return <div ref={host} class="editor" />;
 }

@@ -44,7 +44,9 @@ export function Toasts(): JSX.Element {
           {action !== undefined && (
             <Button
               kind="quiet"
-              onClick={() => {
+              onClick={({ detail: clicks }) => {
+                // The second click of a double click lands on the message that has moved to this place.
+                if (clicks > 1) return;
                 remove(id);
                 void (async () => action.run())().catch(showError);
               }}

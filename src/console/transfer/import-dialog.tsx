@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { clusterNow } from '../api/cluster-time.js';
 import { ApiError } from '../api/request.js';
+import { isUnknownOutcome } from '../api/write-once.js';
 import { Confirm } from '../parts/confirm.js';
 import { Failure } from '../parts/states.js';
 import { count, visible } from '../parts/text.js';
@@ -25,7 +26,7 @@ type Check = { readonly share: number } | { readonly plan: ImportPlan } | { read
 export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps): JSX.Element {
   const [file, setFile] = useState<File | null>(null);
   const [isPrepended, setPrepended] = useState(false);
-  const [progress, setProgress] = useState<{ written: number; isRunning: boolean } | null>(null);
+  const [progress, setProgress] = useState<{ written: number; isRunning: boolean; doubt?: string } | null>(null);
   const check = useCheck(file, prefix, isPrepended);
   const mayNot = useBlocked('write', { prefix });
   const closed = useMemo(() => new AbortController(), []);
@@ -43,14 +44,16 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
     if (file === null || plan === null) return;
     setProgress({ written: 0, isRunning: true });
     const writer = new ImportWriter((written) => setProgress({ written, isRunning: true }), closed.signal);
+    let doubt = '';
     try {
       await writer.write(file, { prefix, isPrepended }, plan.expiringKeys);
       showToast(`Imported ${count(writer.written, 'key')}`);
     } catch (error) {
+      if (isUnknownOutcome(error)) doubt = '. It is unknown whether more were written.';
       if (!closed.signal.aborted) throw error;
-      showToast(`The import was stopped after ${count(writer.written, 'key')}`);
+      showToast(`The import was stopped after ${count(writer.written, 'key')}${doubt}`);
     } finally {
-      setProgress({ written: writer.written, isRunning: false });
+      setProgress({ written: writer.written, isRunning: false, doubt });
       onWritten();
     }
   };
@@ -99,7 +102,7 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
       {plan !== null && <Preview plan={plan} prefix={prefix} />}
       {plan !== null && progress !== null && (
         <Progress
-          text={`${progress.written.toLocaleString('en')} of ${count(plan.keys, 'key')} written`}
+          text={`${progress.written.toLocaleString('en')} of ${count(plan.keys, 'key')} written${progress.doubt ?? ''}`}
           share={progress.written / plan.keys}
         />
       )}

@@ -1,7 +1,8 @@
 import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { clusterNow } from '../api/cluster-time.js';
-import { idempotencyHeader, keyPath, writeKey } from '../api/keys.js';
-import { ApiError, request, requestJson } from '../api/request.js';
+import { deleteKey, writeKey } from '../api/keys.js';
+import { ApiError, requestJson } from '../api/request.js';
+import { writeOnce, type Retries } from '../api/write-once.js';
 import type { Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { fileText } from './file-text.js';
@@ -12,10 +13,7 @@ const CHUNK_KEYS = 1_000;
 const CHUNK_LENGTH = 1 << 20;
 /** A browser has six connections to a node, and the view needs some for its watches. */
 const CONCURRENT_PUTS = 3;
-/** The node is busy or has no leader. A retry has the same idempotency key, so a late attempt changes nothing. */
-const RETRYABLE_STATUSES = new Set([429, 503, 504]);
 const MAX_ATTEMPTS = 20;
-const RETRY_MS = 1_000;
 
 interface BatchResults {
   readonly results: Readonly<Record<string, { readonly error?: Problem }>>;
@@ -27,14 +25,14 @@ type Problem = { readonly status: number; readonly code: string; readonly detail
 export class ImportWriter {
   written = 0;
   readonly #onWritten: (written: number) => void;
-  readonly #signal: AbortSignal;
+  readonly #retries: Retries;
   /** The expiring keys of the plan that this import has written. */
   readonly #writtenKeys = new Set<string>();
 
   /** After `signal` no further request is sent. */
   constructor(onWritten: (written: number) => void, signal: AbortSignal) {
     this.#onWritten = onWritten;
-    this.#signal = signal;
+    this.#retries = { maxAttempts: MAX_ATTEMPTS, signal };
   }
 
   /** Ends at the first chunk with a key that the node refuses. The error names its line. */
@@ -83,8 +81,7 @@ export class ImportWriter {
     // A retry must have the same body. The node then executes only the parts that have failed.
     const body = `{${entries.map(({ key, value }) => `${JSON.stringify(key)}:${value}`).join()}}`;
     try {
-      await this.#withRetries(async (idempotencyKey) => {
-        const headers = idempotencyHeader(idempotencyKey);
+      await writeOnce(async (headers) => {
         const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body, headers }).catch(
           resultsOf,
         );
@@ -93,7 +90,7 @@ export class ImportWriter {
         left = failed;
         const problem = left[0] && results[left[0].key]!.error;
         if (problem !== undefined) throw new ApiError(problem.status, problem.code, problem.detail, problem);
-      });
+      }, this.#retries);
     } catch (error) {
       // A value such as 1e400 makes the node reject the whole batch. Bisecting the batch finds that value.
       if (!(error instanceof ApiError) || error.code !== 'invalid_json' || left.length === 1) throw at(left[0]!, error);
@@ -110,29 +107,11 @@ export class ImportWriter {
     const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
     const body = typeof value === 'string' ? value : new Blob([value]);
     try {
-      await this.#withRetries(async (idempotencyKey) => {
-        if (isExpired)
-          return void (await request('DELETE', keyPath(key), { headers: idempotencyHeader(idempotencyKey) }));
-        await writeKey(key, body, { contentType, ttlSeconds, idempotencyKey });
-        this.#count(1);
-      });
+      if (isExpired) return void (await deleteKey(key, undefined, this.#retries));
+      await writeKey(key, body, { contentType, ttlSeconds, retries: this.#retries });
+      this.#count(1);
     } catch (error) {
       throw at(entry, error);
-    }
-  }
-
-  async #withRetries(send: (idempotencyKey: string) => Promise<void>): Promise<void> {
-    // `randomUUID` is missing on pages that are served without TLS.
-    const idempotencyKey = crypto.getRandomValues(new Uint32Array(4)).join('-');
-    for (let attempt = 1; ; attempt++) {
-      this.#signal.throwIfAborted();
-      try {
-        return await send(idempotencyKey);
-      } catch (error) {
-        if (!(error instanceof ApiError) || !RETRYABLE_STATUSES.has(error.status) || attempt === MAX_ATTEMPTS)
-          throw error;
-      }
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   }
 
