@@ -3,7 +3,6 @@ import { ApiError } from '../api/request.js';
 import { violationsOf, violationText } from '../api/schemas.js';
 import { Button } from './button.js';
 import { Icon, type IconName } from './icons.js';
-import { capitalized } from './text.js';
 
 interface EmptyProps {
   readonly icon: IconName;
@@ -66,7 +65,7 @@ export function Failure({ error, onRetry, retryLabel = 'Try again', isSmall = fa
       <div class="failure" role="alert">
         <Icon name={icon} />
         <div>
-          <strong>{title}</strong> {text}
+          <strong>{title}:</strong> {text}
           {violations.length > 0 && (
             <ul class="violations" tabIndex={0}>
               {violations.map((violation) => (
@@ -116,9 +115,9 @@ export function describedError(error: unknown): { code: string; title: string; t
   return { code, title, text };
 }
 
+/** The first letter stays as it is, because a message may begin with a name, in which case matters. */
 function sentence(text: string): string {
-  const begun = capitalized(text);
-  return /[.!?]$/.test(begun) ? begun : `${begun}.`;
+  return /[.!?]$/.test(text) ? text : `${text}.`;
 }
 
 export function PendingPage(props: Parameters<typeof Pending>[0]): JSX.Element {
