@@ -84,6 +84,10 @@ async function logIn(nodes: Nodes, user: string): Promise<string> {
 }
 
 async function readLists(nodes: Nodes): Promise<Users['lists']> {
-  const list = (name: string): Promise<unknown> => nodes.ask('management', 'GET', `/auth/${name}`);
+  // Earlier releases send no ETags, and a restore changes those of users.
+  const list = async (name: string): Promise<unknown> => {
+    const { items } = await nodes.ask<{ items: unknown }>('management', 'GET', `/auth/${name}`);
+    return { items };
+  };
   return { users: await list('users'), roles: await list('roles'), tokens: await list('tokens') };
 }

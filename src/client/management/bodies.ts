@@ -69,6 +69,11 @@ export interface Token {
 export type AccessEntries = { users: User; roles: Role; tokens: Token };
 export type AccessKind = keyof AccessEntries;
 
+export interface AccessList<Kind extends AccessKind> extends List<AccessEntries[Kind]> {
+  /** The ETag of each user or role, by name. */
+  readonly etags?: Readonly<Record<string, string>>;
+}
+
 export interface AccessChange {
   /** The nodes that have not confirmed the change. */
   readonly pending?: readonly string[];

@@ -132,7 +132,7 @@ export function checkRight(question: json.RightQuestion): Call<{ user: string; a
   return call('GET', `/auth/can-i${query({ ...question })}`);
 }
 
-export function listAccess<Kind extends json.AccessKind>(kind: Kind): Call<json.List<json.AccessEntries[Kind]>> {
+export function listAccess<Kind extends json.AccessKind>(kind: Kind): Call<json.AccessList<Kind>> {
   return call('GET', `/auth/${kind}`);
 }
 

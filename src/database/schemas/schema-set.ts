@@ -2,6 +2,8 @@ import { CairnError } from '../../base/errors.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
 import { JsonText } from '../../encoding/json/json-text.js';
+import type { Condition } from '../commands/condition.js';
+import { requireCondition } from '../commands/definition-condition.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
@@ -40,6 +42,15 @@ const NO_SCHEMAS: SchemaSet = { epoch: 0, schemas: [] };
 
 export function schemaOf(set: SchemaSet | null, prefix: string): PrefixSchema | undefined {
   return set?.schemas.find((each) => each.prefix === prefix);
+}
+
+/** Throws `precondition_failed` unless the condition holds for the schema that is stored for the prefix. */
+export function requireSchemaCondition(
+  condition: Condition | null,
+  prefix: string,
+  stored: Pick<PrefixSchema, 'version'> | undefined,
+): void {
+  requireCondition(condition, `the schema of ${JSON.stringify(prefix)}`, stored?.version);
 }
 
 /** Compares two JSON texts. Spacing and member order may differ. */

@@ -12,6 +12,7 @@ import type { ClusterContext } from '../../replication/cluster/context.js';
 import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
 import type { Setting, Settings } from '../../replication/cluster/settings.js';
 import type { Executor } from '../../ports/executor.js';
+import type { Condition } from '../commands/condition.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
 import { withCatalogFence, type CatalogFence } from './catalog-fence.js';
@@ -26,6 +27,7 @@ import { SCHEMAS_RPC, type SchemaResponse, type SchemaRequest } from './requests
 import {
   isOutdated,
   isSameSchema,
+  requireSchemaCondition,
   SCHEMA_SET,
   withoutSchema,
   withSchema,
@@ -108,6 +110,7 @@ export class Schemas {
     fence: CatalogFence | null = null,
     caller: LogFields = {},
     isRestored = false,
+    condition: Condition | null = null,
   ): Promise<SchemaInEffect> {
     const { setting, features, logger } = this.#options;
     setting.refuseOnMirror();
@@ -123,6 +126,8 @@ export class Schemas {
     let inEffect!: PrefixSchema;
     const { epoch = 0 } = await withCatalogFence(fence, wanted.prefix, (check) =>
       setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
+        // An attempt with an unknown outcome may itself have changed the version. The fence decides in that case.
+        if (lostEpoch === null) requireSchemaCondition(condition, wanted.prefix, schemaOf(current, wanted.prefix));
         // The leader computes the same result, or rejects the request because the epoch has changed.
         const next = withSchema(current, stored);
         if (next !== null) check(current, lostEpoch);
@@ -162,11 +167,16 @@ export class Schemas {
   }
 
   /** Resolves as `set` does. `removed`: there was a schema. */
-  async remove(prefix: string, caller: LogFields = {}): Promise<SchemaChange & { readonly removed: boolean }> {
+  async remove(
+    prefix: string,
+    caller: LogFields = {},
+    condition: Condition | null = null,
+  ): Promise<SchemaChange & { readonly removed: boolean }> {
     this.#options.setting.refuseOnMirror();
     const log = new ChangeLog(this.#options.logger, caller);
     const { epoch = 0, removed = false } = await withCatalogFence(null, prefix, (check) =>
       this.#options.setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
+        if (lostEpoch === null) requireSchemaCondition(condition, prefix, schemaOf(current, prefix));
         const exists = schemaOf(current, prefix) !== undefined;
         if (exists) check(current, lostEpoch);
         log.attempt(exists, lostEpoch);

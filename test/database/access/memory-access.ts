@@ -59,6 +59,7 @@ export function memoryAccess(options: Partial<AuthenticatorOptions> = {}): Memor
     known,
     latest: async () => set,
     change: async (_by, change) => ({ epoch: apply(change)?.epoch ?? 0, pending: [] }),
+    update: (by, plan) => access.change(by, plan(set!)),
     newKey: () => ({ id: randomText(6), seed: randomText(32), createdAtMs: memory.now }),
     randomText,
     refuseOnMirror: () => undefined,

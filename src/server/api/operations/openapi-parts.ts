@@ -125,6 +125,13 @@ export const IF_NONE_MATCH = header(
   'If-None-Match',
   'on a write, * requires that the key is absent; on a read, a revision returns 304 if the key is unchanged',
 );
+/** The conditions on a change of a user, a role or a schema. */
+export const IF_UNCHANGED: Parameter[] = [
+  header('If-Match', 'make the change only if the ETag is still one of these; * requires only that the target exists'),
+  header('If-None-Match', '* requires that the target does not exist'),
+];
+export const CONDITION_FAILED: Schema = { 412: problem('precondition_failed: the condition was false') };
+export const ETAG_HEADER: Schema = { ETag: { schema: string, description: 'the value for If-Match' } };
 
 export const NOT_MIRRORED = problem(
   'not_mirrored: this node is an edge mirror that does not copy these keys; send the request to its source cluster',

@@ -3,13 +3,16 @@ import { mediaTypeOf } from '../../../base/media-type.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
 import type { LogFields } from '../../../base/logger.js';
 import type { Identity } from '../../../database/access/identity.js';
+import type { Condition } from '../../../database/commands/condition.js';
 import { validateJson } from '../../../encoding/codec/json-scan.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import {
   MAX_SCHEMA_PREFIX_BYTES,
+  requireSchemaCondition,
   SCHEMA_MODES,
+  schemaOf as storedSchema,
   type PrefixSchema,
   type SchemaMode,
 } from '../../../database/schemas/schema-set.js';
@@ -19,6 +22,7 @@ import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
 import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
+import { writeCondition } from '../http/request/conditions.js';
 import { requireJson } from '../http/request/content-type.js';
 import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
@@ -31,6 +35,9 @@ import type { SchemaCalls, DataCalls } from './data-calls.js';
 import { callerOf } from './management/json-route.js';
 import {
   array,
+  CONDITION_FAILED,
+  ETAG_HEADER,
+  IF_UNCHANGED,
   inPath,
   json,
   LIST_HEADERS,
@@ -105,16 +112,20 @@ export const SCHEMAS: Operation<'schemas'> = {
       right: 'user',
       operationId: 'getSchema',
       summary: 'Get the schema of a prefix',
-      responses: { 200: ok('the schema of this prefix', prefixSchema, LIST_HEADERS), 404: problem('key_not_found') },
+      responses: {
+        200: ok('the schema of this prefix', prefixSchema, { ...LIST_HEADERS, ...ETAG_HEADER }),
+        404: problem('key_not_found'),
+      },
       pathParameter: inPath(
         'prefix',
         { ...string, minLength: 1 },
         'the schema applies to all keys with this prefix, unless a longer prefix has its own schema',
       ),
       handle: (target, request, _query, { schemas }) =>
-        answerLater(target, async (exchange) =>
-          answerJson(exchange, 200, await getText(schemas, exchange.identity, prefixOf(request))),
-        ),
+        answerLater(target, async (exchange) => {
+          const found = await visibleSchema(schemas, exchange.identity, prefixOf(request));
+          answerJson(exchange, 200, schemaText(found), `\r\nETag: "${found.version}"`);
+        }),
     },
     {
       method: 'put',
@@ -153,6 +164,7 @@ export const SCHEMAS: Operation<'schemas'> = {
             type: 'boolean',
           },
         ),
+        ...IF_UNCHANGED,
       ],
       requestBody: {
         required: true,
@@ -174,6 +186,7 @@ export const SCHEMAS: Operation<'schemas'> = {
         ),
         400: problem('invalid_schema, with violations; invalid_request, invalid_json'),
         409: problem('read_only: this cluster is a mirror; send the request to its source cluster'),
+        ...CONDITION_FAILED,
         413: problem('too_large'),
         501: problem('not_implemented: the cluster version is too low for schemaVersion; run `cairn cluster upgrade`'),
         503: problem('unavailable, overloaded; see Retry-After'),
@@ -186,7 +199,9 @@ export const SCHEMAS: Operation<'schemas'> = {
       right: 'admin',
       operationId: 'deleteSchema',
       summary: 'Delete the schema of a prefix',
+      parameters: IF_UNCHANGED,
       responses: {
+        ...CONDITION_FAILED,
         200: ok('`deleted` says whether the schema existed', schemaChange, LIST_HEADERS),
         202: ok(
           'the schema is deleted, but some partitions have not confirmed the change yet',
@@ -198,7 +213,7 @@ export const SCHEMAS: Operation<'schemas'> = {
       },
       handle: (target, request, _query, { schemas }) =>
         answerLater(target, async (exchange) =>
-          answerChange(exchange, await remove(schemas, prefixOf(request), callerOf(exchange))),
+          answerChange(exchange, await remove(schemas, prefixOf(request), callerOf(exchange), writeCondition(target))),
         ),
     },
   ],
@@ -207,7 +222,7 @@ export const SCHEMAS: Operation<'schemas'> = {
     async run(action, fields, { schemas }, identity, fence, caller) {
       if (action === 'list') return listText(schemas, identity);
       const prefix = checkedPrefix(fields.prefix ?? '');
-      if (action === 'get') return getText(schemas, identity, prefix);
+      if (action === 'get') return schemaText(await visibleSchema(schemas, identity, prefix));
       if (action === 'delete') return JSON.stringify(await remove(schemas, prefix, caller));
       const wanted = { prefix, mode: modeOf(fields.mode || undefined), schema: schemaOf(fields.json ?? NO_BYTES) };
       const schemaVersion = schemaVersionOf(fields.schemaVersion?.toString());
@@ -220,10 +235,10 @@ async function listText(schemas: SchemaCalls, identity: Identity | null): Promis
   return `{"items":[${(await visibleSchemas(schemas, identity)).map(schemaText).join()}]}`;
 }
 
-async function getText(schemas: SchemaCalls, identity: Identity | null, prefix: string): Promise<string> {
+async function visibleSchema(schemas: SchemaCalls, identity: Identity | null, prefix: string): Promise<PrefixSchema> {
   const found = (await visibleSchemas(schemas, identity)).filter((each) => prefix.startsWith(each.prefix)).at(-1);
   if (found?.prefix !== prefix) throw noSchema(prefix, found);
-  return schemaText(found);
+  return found;
 }
 
 /** A schema reveals a prefix and the members of its values, so it is absent for users without a right there. */
@@ -244,6 +259,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
   const schemaVersion = schemaVersionOf(query.get('schemaVersion'));
   const isDry = booleanParameter(query, 'dryRun');
   const isRestored = booleanParameter(query, 'restored');
+  const condition = writeCondition(target);
   const isStream = acceptsNdjson(request.getHeader('accept'));
   const { headers } = target.context;
   if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
@@ -252,10 +268,10 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
     if (isDry) throwIf(exchange.context.admission.refusal(exchange.identity, { right: 'admin' }));
     const wanted = { prefix, mode, schemaVersion, schema: schemaOf(body) };
     const { schemas } = calls;
-    if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream));
+    if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream, condition));
     else
       exchange.failOn(
-        set(schemas, exchange.identity, wanted, null, callerOf(exchange), isRestored).then((change) =>
+        set(schemas, exchange.identity, wanted, null, callerOf(exchange), isRestored, condition).then((change) =>
           answerChange(exchange, change),
         ),
       );
@@ -282,11 +298,16 @@ async function set(
   fence: CatalogFence | null,
   caller: LogFields,
   isRestored = false,
+  condition: Condition | null = null,
 ): Promise<object> {
   const change = await changeOrConfirm(
     identity,
-    () => schemas.set(wanted, fence, caller, isRestored),
-    async () => (maySee(identity, wanted.prefix) ? schemas.findIdentical(wanted) : null),
+    () => schemas.set(wanted, fence, caller, isRestored, condition),
+    async () => {
+      const found = maySee(identity, wanted.prefix) ? await schemas.findIdentical(wanted) : null;
+      if (found !== null) requireSchemaCondition(condition, wanted.prefix, found);
+      return found;
+    },
   );
   const { prefix } = wanted;
   const { version, mode, schemaVersion, unchecked } = change;
@@ -300,8 +321,13 @@ async function set(
   };
 }
 
-async function remove(schemas: SchemaCalls, prefix: string, caller: LogFields): Promise<object> {
-  const change = await schemas.remove(prefix, caller);
+async function remove(
+  schemas: SchemaCalls,
+  prefix: string,
+  caller: LogFields,
+  condition?: Condition | null,
+): Promise<object> {
+  const change = await schemas.remove(prefix, caller, condition);
   return { prefix, deleted: change.removed, version: change.version, ...progressOf(change) };
 }
 
@@ -321,7 +347,10 @@ async function tryOut(
   schemas: SchemaCalls,
   wanted: Omit<PrefixSchema, 'version'>,
   isStream: boolean,
+  condition: Condition | null,
 ): Promise<void> {
+  if (condition !== null)
+    requireSchemaCondition(condition, wanted.prefix, storedSchema(await schemas.latest(), wanted.prefix));
   const { service } = exchange;
   const { writers } = exchange.context;
   const trial = await schemas.trial(wanted);
@@ -382,8 +411,8 @@ function schemaText({ prefix, version, mode, schemaVersion, schema }: PrefixSche
   return `${JSON.stringify({ prefix, version, mode, schemaVersion, warning }).slice(0, -1)},"schema":${schema}}`;
 }
 
-function answerJson(exchange: Exchange, status: number, body: string): void {
-  exchange.answer(status, `application/json${exchange.context.dataHeaders(-1)}`, body);
+function answerJson(exchange: Exchange, status: number, body: string, headers = ''): void {
+  exchange.answer(status, `application/json${exchange.context.dataHeaders(-1)}${headers}`, body);
 }
 
 function prefixOf(request: HttpRequest): string {

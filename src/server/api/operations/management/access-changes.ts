@@ -1,10 +1,18 @@
 // What the calls for users, roles and tokens share (docs/operate/security.md).
 
+import { createHash } from 'node:crypto';
 import { invalidRequest } from '../../../../base/errors.js';
 import type { Stored } from '../../../../database/access/access.js';
-import { noAdministrator, type AccessChange } from '../../../../database/access/auth-config.js';
+import {
+  isOwn,
+  noAdministrator,
+  type AccessChange,
+  type AuthConfig,
+  type User,
+} from '../../../../database/access/auth-config.js';
 import type { Identity } from '../../../../database/access/identity.js';
-import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../base/roles.js';
+import { requireCondition } from '../../../../database/commands/definition-condition.js';
+import { CLUSTER_RIGHTS, KEY_RIGHTS, type Role } from '../../../../base/roles.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
@@ -12,7 +20,7 @@ import { throwIf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
 import { MAX_ACCESS_BODY_BYTES, recorded } from './access-policy.js';
 import type { AccessCalls } from './calls.js';
-import { Accepted, type JsonRoute } from './json-route.js';
+import { Accepted, type JsonCall, type JsonRoute } from './json-route.js';
 
 export const AUTH_PATH = '/api/v1/auth';
 
@@ -48,9 +56,10 @@ const REFUSED: Schema = {
   ),
 };
 export const NOT_FOUND: Schema = { 404: problem('name_not_found') };
+export const ETAGS: Schema = { type: 'object', additionalProperties: string, description: 'the ETag of each name' };
 
-export function answers(schema: Schema): Schema {
-  return { 200: described('the request succeeded', schema), ...REFUSED };
+export function answers(schema: Schema, headers?: Schema): Schema {
+  return { 200: { ...described('the request succeeded', schema), headers }, ...REFUSED };
 }
 
 /** A change is answered with 202 while some nodes don't know it. */
@@ -80,6 +89,37 @@ export async function commitChange(
   // The request may have waited for the hash of a password. The leader checks the user's roles, but not the token.
   throwIf(target.identity?.refusal() ?? null);
   return recorded(calls, target, calls.access.change(user, wanted), () => wanted);
+}
+
+/** Like `commitChange`, for the user or role in the request's path, and only if the request's condition holds. */
+export async function commitIfUnchanged(
+  calls: AccessCalls,
+  { exchange, argument: name, condition }: JsonCall,
+  kind: 'user' | 'role',
+  wanted: AccessChange,
+): Promise<Stored> {
+  if (condition === null) return commitChange(calls, exchange, wanted);
+  calls.access.refuseOnMirror();
+  const identity = requireUser(exchange.identity);
+  const plan = (current: AuthConfig): AccessChange => {
+    // The right comes first, because a failed condition reveals whether a name exists.
+    throwIf(isOwn(identity.user, wanted, current) ? identity.refusal() : identity.clusterRefusal('admin'));
+    const found = current[`${kind}s`].find((entry) => entry.name === name);
+    requireCondition(condition, `the ${kind} "${name}"`, found && versionOf(found));
+    return wanted;
+  };
+  return recorded(calls, exchange, calls.access.update(identity.principal, plan), () => wanted);
+}
+
+/** Users and roles store no version, so their ETag is a hash. `since` stands in for the password, which is secret. */
+export function versionOf(entry: User | Role): number {
+  const content = 'since' in entry ? [entry.name, entry.roles, entry.since] : entry;
+  // A condition cannot name the version 0.
+  return createHash('sha256').update(JSON.stringify(content)).digest().readUIntBE(0, 6) + 1;
+}
+
+export function etagsOf(entries: readonly (User | Role)[]): Record<string, string> {
+  return Object.fromEntries(entries.map((entry) => [entry.name, `"${versionOf(entry)}"`]));
 }
 
 /** The answer to a change: 202 while some nodes do not know it. */

@@ -71,7 +71,7 @@ export interface DiagnosisCalls {
 }
 
 export interface AccessCalls {
-  readonly access: Pick<Access, 'known' | 'change' | 'latest' | 'newKey' | 'randomText' | 'refuseOnMirror'>;
+  readonly access: Pick<Access, 'known' | 'change' | 'update' | 'latest' | 'newKey' | 'randomText' | 'refuseOnMirror'>;
   readonly logins: Pick<Logins, 'check' | 'hash' | 'hasPassword' | 'knows' | 'login'>;
   readonly directoryToken: DirectoryToken;
   /** Keeps a record of each change. */

@@ -1,9 +1,11 @@
 // Most management calls take a small JSON object, do something that takes a while, and answer with
 // JSON. `jsonRoute` does the HTTP for them, and reads the body by the schema that describes it.
 
+import type { Condition } from '../../../../database/commands/condition.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request/body.js';
+import { writeCondition } from '../../http/request/conditions.js';
 import { JsonMembers, readManagementMembers } from '../../http/request/json-members.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { Query } from '../../http/request/query.js';
@@ -21,6 +23,8 @@ export interface JsonCall {
   readonly argument: string;
   /** The members of the body. A route without a body has none. */
   readonly members: JsonMembers;
+  /** The condition of a write whose route declares the `If-*` headers, or null. */
+  readonly condition: Condition | null;
 }
 
 export interface JsonRoute extends Omit<ManagementRoute, 'handle' | 'requestBody'> {
@@ -41,6 +45,17 @@ export class Accepted {
   }
 }
 
+/** An answer whose `version` is sent as the ETag. */
+export class Tagged {
+  readonly body: object;
+  readonly version: number;
+
+  constructor(body: object, version: number) {
+    this.body = body;
+    this.version = version;
+  }
+}
+
 /**
  * These calls lead to the same state when they are repeated, so they need no idempotency record.
  */
@@ -58,9 +73,13 @@ export function jsonRoute({ body, argument: argumentOf, answer, ...route }: Json
     ...(body && { requestBody: { ...jsonBody(body.schema), required: body.isOptional !== true } }),
     handle(target, request, query, calls) {
       const argument = argumentOf?.(request, target, calls) ?? request.getParameter(0) ?? '';
+      const condition = route.method === 'get' ? null : writeCondition(target);
       const exchange = new Exchange(target);
       const run = async (members: JsonMembers): Promise<void> => {
-        const result = await answer({ exchange, query, argument, members }, calls);
+        const result = await answer({ exchange, query, argument, members, condition }, calls);
+        if (result instanceof Tagged) {
+          return exchange.answer(200, `application/json\r\nETag: "${result.version}"`, JSON.stringify(result.body));
+        }
         const isAccepted = result instanceof Accepted;
         const text = typeof result === 'string' ? result : JSON.stringify(isAccepted ? result.body : result);
         exchange.answer(isAccepted ? 202 : 200, 'application/json', text);

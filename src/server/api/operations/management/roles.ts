@@ -2,20 +2,32 @@ import { mustHave } from '../../../../database/access/auth-config.js';
 import { RateLimit } from '../../../../database/access/rate-limits.js';
 import { rulesOf } from '../../../../base/roles.js';
 import { CairnError } from '../../../../base/errors.js';
-import { array, inPath, object, string, type Schema } from '../openapi-parts.js';
+import {
+  array,
+  CONDITION_FAILED,
+  ETAG_HEADER,
+  IF_UNCHANGED,
+  inPath,
+  object,
+  string,
+  type Schema,
+} from '../openapi-parts.js';
 import {
   accessBody,
   answers,
   AUTH_PATH,
-  commitChange,
+  commitIfUnchanged,
+  ETAGS,
+  etagsOf,
   changes,
   nameReader,
   NOT_FOUND,
   rule,
   stored,
+  versionOf,
 } from './access-changes.js';
 import { configOf, FOR_ADMINS, ROLE_NAME } from './access-policy.js';
-import { jsonRoute, managementOperation } from './json-route.js';
+import { jsonRoute, managementOperation, Tagged } from './json-route.js';
 
 const ONE_ROLE = { ...FOR_ADMINS, path: `${AUTH_PATH}/roles/{name}`, argument: nameReader(ROLE_NAME, 'a role') };
 
@@ -35,32 +47,40 @@ export const ROLES = managementOperation(
     path: `${AUTH_PATH}/roles`,
     operationId: 'listRoles',
     summary: 'List roles',
-    responses: answers(object({ items: array(roleSchema) })),
-    answer: async (_, { accessCalls }) => ({ items: (await configOf(accessCalls)).roles }),
+    responses: answers(object({ items: array(roleSchema), etags: ETAGS })),
+    async answer(_, { accessCalls }) {
+      const { roles } = await configOf(accessCalls);
+      return { items: roles, etags: etagsOf(roles) };
+    },
   }),
   jsonRoute({
     ...ONE_ROLE,
     method: 'get',
     operationId: 'getRole',
     summary: 'Get a role',
-    responses: { ...answers(roleSchema), ...NOT_FOUND },
+    responses: { ...answers(roleSchema, ETAG_HEADER), ...NOT_FOUND },
     pathParameter: inPath('name'),
-    answer: async ({ argument }, { accessCalls }) => mustHave('role', (await configOf(accessCalls)).roles, argument),
+    async answer({ argument }, { accessCalls }) {
+      const found = mustHave('role', (await configOf(accessCalls)).roles, argument);
+      return new Tagged(found, versionOf(found));
+    },
   }),
   jsonRoute({
     ...ONE_ROLE,
     method: 'put',
     operationId: 'setRole',
     summary: 'Create or replace a role',
-    responses: changes({ name: string, allow: array(rule), rateLimit }, ['name', 'allow']),
+    parameters: IF_UNCHANGED,
+    responses: { ...changes({ name: string, allow: array(rule), rateLimit }, ['name', 'allow']), ...CONDITION_FAILED },
     body: accessBody(
       { allow: { ...array(rule), examples: [[{ prefix: 'orders/', rights: ['read', 'write'] }]] }, rateLimit },
       ['allow'],
     ),
-    async answer({ exchange, argument: name, members }, { accessCalls }) {
+    async answer(call, { accessCalls }) {
+      const { argument: name, members } = call;
       const limit = members.has('rateLimit') ? { rateLimit: rateLimitOf(members.value('rateLimit')).toString() } : {};
       const role = { name, allow: rulesOf(members.value('allow')), ...limit };
-      return stored(await commitChange(accessCalls, exchange, { what: 'role', role }), role);
+      return stored(await commitIfUnchanged(accessCalls, call, 'role', { what: 'role', role }), role);
     },
   }),
   jsonRoute({
@@ -68,9 +88,12 @@ export const ROLES = managementOperation(
     method: 'delete',
     operationId: 'deleteRole',
     summary: 'Delete a role',
-    responses: changes({ name: string }),
-    answer: async ({ exchange, argument: name }, { accessCalls }) =>
-      stored(await commitChange(accessCalls, exchange, { what: 'no-role', name }), { name }),
+    parameters: IF_UNCHANGED,
+    responses: { ...changes({ name: string }), ...CONDITION_FAILED },
+    async answer(call, { accessCalls }) {
+      const name = call.argument;
+      return stored(await commitIfUnchanged(accessCalls, call, 'role', { what: 'no-role', name }), { name });
+    },
   }),
 );
 

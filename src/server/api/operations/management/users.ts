@@ -4,22 +4,35 @@ import type { Identity } from '../../../../database/access/identity.js';
 import { CairnError } from '../../../../base/errors.js';
 import { networkOf } from '../../client-address.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
-import { array, boolean, inPath, object, string, type Schema } from '../openapi-parts.js';
+import {
+  array,
+  boolean,
+  CONDITION_FAILED,
+  ETAG_HEADER,
+  IF_UNCHANGED,
+  inPath,
+  object,
+  string,
+  type Schema,
+} from '../openapi-parts.js';
 import { throwIf } from '../../problem.js';
 import {
   accessBody,
   answers,
   AUTH_PATH,
-  commitChange,
+  commitIfUnchanged,
+  ETAGS,
+  etagsOf,
   changes,
   nameReader,
   NOT_FOUND,
   requireUser,
   stored,
+  versionOf,
 } from './access-changes.js';
 import { configOf, FOR_ADMINS, FOR_USERS, USER_NAME } from './access-policy.js';
 import type { ManagementCalls } from './calls.js';
-import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { jsonRoute, managementOperation, Tagged, type JsonCall } from './json-route.js';
 
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
 const MAX_HASH_KIB = 64 << 10;
@@ -37,8 +50,11 @@ export const USERS = managementOperation(
     path: `${AUTH_PATH}/users`,
     operationId: 'listUsers',
     summary: 'List users',
-    responses: answers(object({ items: array(user) })),
-    answer: async (_, { accessCalls }) => ({ items: (await configOf(accessCalls)).users.map(entryOf) }),
+    responses: answers(object({ items: array(user), etags: ETAGS })),
+    async answer(_, { accessCalls }) {
+      const { users } = await configOf(accessCalls);
+      return { items: users.map(entryOf), etags: etagsOf(users) };
+    },
   }),
   jsonRoute({
     ...FOR_ADMINS,
@@ -46,10 +62,12 @@ export const USERS = managementOperation(
     method: 'get',
     operationId: 'getUser',
     summary: 'Get a user',
-    responses: { ...answers(user), ...NOT_FOUND },
+    responses: { ...answers(user, ETAG_HEADER), ...NOT_FOUND },
     pathParameter: inPath('name'),
-    answer: async ({ argument }, { accessCalls }) =>
-      entryOf(mustHave('user', (await configOf(accessCalls)).users, argument)),
+    async answer({ argument }, { accessCalls }) {
+      const found = mustHave('user', (await configOf(accessCalls)).users, argument);
+      return new Tagged(entryOf(found), versionOf(found));
+    },
   }),
   jsonRoute({
     ...FOR_USERS,
@@ -60,7 +78,8 @@ export const USERS = managementOperation(
     description:
       'Creates the user, or changes the fields that the request contains; omitted fields are unchanged. ' +
       'Users without the admin right may change only their own password.',
-    responses: { ...changes({ name: string }), ...NOT_FOUND },
+    parameters: IF_UNCHANGED,
+    responses: { ...changes({ name: string }), ...NOT_FOUND, ...CONDITION_FAILED },
     body: accessBody(
       {
         password: {
@@ -86,9 +105,11 @@ export const USERS = managementOperation(
     method: 'delete',
     operationId: 'deleteUser',
     summary: 'Delete a user',
-    responses: changes({ name: string }),
-    async answer({ exchange, argument: name }, { accessCalls, feeds }) {
-      const deleted = await commitChange(accessCalls, exchange, { what: 'no-user', name });
+    parameters: IF_UNCHANGED,
+    responses: { ...changes({ name: string }), ...CONDITION_FAILED },
+    async answer(call, { accessCalls, feeds }) {
+      const name = call.argument;
+      const deleted = await commitIfUnchanged(accessCalls, call, 'user', { what: 'no-user', name });
       await feeds?.pauseOfDeletedUser(name);
       return stored(deleted, { name });
     },
@@ -99,10 +120,8 @@ function entryOf({ name, password, roles }: AuthConfig['users'][number]): object
   return { name, roles, hasPassword: password !== '' };
 }
 
-async function setUser(
-  { exchange, argument: name, members }: JsonCall,
-  { accessCalls }: ManagementCalls,
-): Promise<object> {
+async function setUser(call: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
+  const { exchange, argument: name, members } = call;
   const { access, logins } = accessCalls;
   access.refuseOnMirror();
   const identity = requireUser(exchange.identity);
@@ -116,7 +135,8 @@ async function setUser(
   // The current password is required, so that a stolen session is not enough to take over the account.
   let known = {};
   const isAdmin = identity.clusterRefusal('admin') === null;
-  const isOwn = name === identity.user && logins.hasPassword(name);
+  // A request that may only create a user cannot replace a password.
+  const isOwn = name === identity.user && logins.hasPassword(name) && call.condition?.absent !== true;
   if (members.has('password') && (isOwn || !isAdmin)) {
     if (current === undefined) throw members.wrong('currentPassword', 'the current password');
     const { since } = await logins
@@ -133,7 +153,7 @@ async function setUser(
   const hash = storedHash ?? (password === undefined ? undefined : await logins.hash(password));
   const secret = hash === undefined ? {} : { password: hash };
   const wanted = { what: 'user', name, ...secret, ...known, ...(roles !== undefined && { roles }) } as const;
-  return stored(await commitChange(accessCalls, exchange, wanted), { name });
+  return stored(await commitIfUnchanged(accessCalls, call, 'user', wanted), { name });
 }
 
 /**
