@@ -62,11 +62,13 @@ export function httpPort(options: HttpPort): NodePort {
 export interface Answer<Json> {
   readonly json: Json;
   readonly text: string;
+  readonly etag?: string | undefined;
 }
 
 export async function fetchAnswer<Json>(node: NodePort, call: Call<Json>, init?: RequestInit): Promise<Answer<Json>> {
-  const text = await (await callHttp(node, call, init)).text();
-  return { json: parseJsonText(text) as Json, text };
+  const response = await callHttp(node, call, init);
+  const text = await response.text();
+  return { json: parseJsonText(text) as Json, text, etag: response.headers.get('ETag') ?? undefined };
 }
 
 export async function callManagement<Json>(options: ManagementPort, call: Call<Json>): Promise<Json> {

@@ -1,6 +1,12 @@
 import type { AccessChange } from '../../../client/management/bodies.js';
 import { deleteAccess, getAccess, type Call } from '../../../client/management/calls.js';
-import { callManagement, type ManagementOptions, type ManagementPort } from '../../connect/call-management.js';
+import {
+  callManagement,
+  fetchAnswer,
+  managementPort,
+  type ManagementOptions,
+  type ManagementPort,
+} from '../../connect/call-management.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 
 /** Changes users, roles or tokens. Tells the user if some nodes have not confirmed the change. */
@@ -8,8 +14,10 @@ export async function changeAccess<Json extends AccessChange>(
   terminal: Terminal,
   port: ManagementPort,
   call: Call<Json>,
+  etag?: string,
 ): Promise<Json> {
-  const answer = await callManagement(port, call);
+  const headers = etag === undefined ? {} : { 'If-Match': etag };
+  const { json: answer } = await fetchAnswer(managementPort(port), call, { headers });
   const { pending = [] } = answer;
   if (pending.length === 0) return answer;
   const nodes = `${pending.slice(0, 10).join(', ')}${pending.length > 10 ? ` and ${pending.length - 10} others` : ''}`;

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { CairnError } from '../../../base/errors.js';
 import { AuthError } from '../../../client/errors.js';
 import * as calls from '../../../client/management/calls.js';
+import { pausingFeedsWarning } from '../../../client/management/feeds-without-user.js';
 import type { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.js';
 import {
   addManagementOptions,
@@ -56,11 +57,11 @@ Examples:
   const add = (name: string, description: string): Command =>
     addManagementOptions(auth.command(name).description(description));
   add('status', 'show whether requests need a token, and who you are').action(status.bind(null, terminal));
-  add('enable', 'require authentication for every request').action((options: ManagementOptions) =>
-    enable(terminal, options, true),
-  );
+  add('enable', 'require authentication for every request')
+    .option('-y, --yes', 'do not ask for confirmation if feeds will pause')
+    .action(enable.bind(null, terminal));
   add('disable', 'allow requests without authentication').action((options: ManagementOptions) =>
-    enable(terminal, options, false),
+    setAuthentication(terminal, options, false),
   );
   defineLogin(auth.command('login'), terminal);
   add(
@@ -110,7 +111,16 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
   }
 }
 
-async function enable(terminal: Terminal, options: ManagementOptions, isEnabled: boolean): Promise<void> {
+async function enable(terminal: Terminal, options: ManagementOptions & { readonly yes?: true }): Promise<void> {
+  const warning = pausingFeedsWarning(await callManagement(options, calls.listFeeds));
+  if (warning !== null) {
+    say(terminal, warning);
+    await confirm(terminal, options, 'Turn authentication on?');
+  }
+  await setAuthentication(terminal, options, true);
+}
+
+async function setAuthentication(terminal: Terminal, options: ManagementOptions, isEnabled: boolean): Promise<void> {
   const answer = await changeAccess(terminal, options, calls.setAuthentication(isEnabled));
   await writeRows(terminal, options.output, answer, ['AUTHENTICATION'], [[answer.enabled ? 'on' : 'off']]);
 }

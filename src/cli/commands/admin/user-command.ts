@@ -3,7 +3,13 @@ import { commaList } from '../../../base/comma-list.js';
 import { AuthError } from '../../../client/errors.js';
 import type { User } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import {
+  addManagementOptions,
+  callManagement,
+  fetchAnswer,
+  managementPort,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
 import { commandName } from '../../command-name.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
@@ -98,7 +104,9 @@ async function password(terminal: Terminal, given: string | undefined, options: 
     const text = `user "${self.user}" is not allowed to change the password of "${name}"; ask an administrator`;
     throw new AuthError('forbidden', text, 'refused');
   }
-  const hadPassword = !self.allowed || (await callManagement(options, calls.getAccess('users', name))).hasPassword;
+  // The ETag keeps the change from creating a user again who is deleted while the password is typed.
+  const found = self.allowed ? await fetchAnswer(managementPort(options), calls.getAccess('users', name)) : null;
+  const hadPassword = found?.json.hasPassword ?? true;
   let current: Password | null = null;
   if (isOwn && hadPassword) {
     const { currentPasswordFile: file } = options;
@@ -111,7 +119,7 @@ async function password(terminal: Terminal, given: string | undefined, options: 
   }
   const text = await readNewPassword(terminal, options.passwordFile, `New password of ${name}`);
   const change = (currentPassword?: string): Promise<object> =>
-    changeAccess(terminal, options, calls.setUser(name, { password: text, currentPassword }));
+    changeAccess(terminal, options, calls.setUser(name, { password: text, currentPassword }), found?.etag);
   const answer = await (current === null ? change() : tryPassword(terminal, current, change));
   await writeRows(terminal, options.output, answer, ['USER'], [[name]]);
   say(terminal, hadPassword ? `"${name}" has to log in again.` : `"${name}" can log in now.`);

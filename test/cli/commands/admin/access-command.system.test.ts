@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -337,4 +338,47 @@ test('`auth can-i` asks a node that rejects it only once', async (t) => {
   const { address, tokens } = await fakeNode(t, () => [401, {}, { code: 'unauthenticated' }]);
   const { code } = await runCli(['auth', 'can-i', 'admin', '--management', address]);
   assert.deepEqual([code, tokens.length], [5, 1]);
+});
+
+async function administrator(server: ServerProcess, dataDir: string): Promise<Shell> {
+  const stranger = new Shell(server, dataDir);
+  await stranger.done('init', PASSWORD);
+  return new Shell(server, dataDir, (await stranger.done('auth login --user admin', PASSWORD)).trim());
+}
+
+test('auth enable names the feeds that will pause, and asks only if there are some', async (t) => {
+  const dataDir = temporaryDirectory(t);
+  const sinks = temporaryDirectory(t);
+  const server = await startServer(dataDir, [...SMALL, '--feed-allow', sinks]);
+  afterwards(t, () => server.stop('SIGKILL'));
+  const create = (shell: Shell, name: string): Promise<string> =>
+    shell.done(`feed create ${name} --prefix a/ --to ${join(sinks, name)}`);
+  for (const name of ['orders', 'resting']) await create(new Shell(server, dataDir), name);
+  const admin = await administrator(server, dataDir);
+  await create(admin, 'owned');
+  await admin.done('feed pause resting');
+  await admin.fails('auth enable', 2, /without a user: orders\. [^]*pass --yes/);
+  assert.match(await admin.done('auth status'), /off +yes/);
+  assert.match((await admin.run(['auth', 'enable', '--yes'])).err, /without a user: orders\. /);
+  assert.match(await admin.done('auth status'), /on +yes/);
+  await admin.done('feed resume orders');
+  await admin.done('auth disable');
+  await admin.done('auth enable');
+});
+
+test('a user who is deleted while the new password is typed is not created again', async (t) => {
+  const dataDir = temporaryDirectory(t);
+  const admin = await administrator(await startNode(t, dataDir), dataDir);
+  await admin.done('user set ann --roles admin');
+  const pipe = join(dataDir, 'password');
+  execFileSync('mkfifo', [pipe]);
+  const command = admin.start(['user', 'password', 'ann', '--password-file', pipe]);
+  afterwards(t, () => command.kill());
+  // The pipe opens when the command has read the user, and waits for the password.
+  const typing = await open(pipe, 'w');
+  await admin.done('user delete ann');
+  await typing.writeFile(ANNS_PASSWORD);
+  await typing.close();
+  assert.match(await text(command.stderr), /the user "ann" does not exist/);
+  assert.doesNotMatch(await admin.done('user list'), /ann/);
 });
