@@ -15,6 +15,7 @@ import { FeedsView } from './feeds/feeds-view.js';
 import { IndexesView } from './indexes/indexes-view.js';
 import { Login } from './login.js';
 import { Button } from './parts/button.js';
+import { Confirm } from './parts/confirm.js';
 import { Logo } from './parts/icons.js';
 import { shortcuts } from './parts/shortcuts.js';
 import { showError, Toasts } from './parts/toasts.js';
@@ -25,7 +26,7 @@ import { hasSchemaDrafts } from './schemas/schema-editor.js';
 import { SchemasView } from './schemas/schemas-view.js';
 import { ShortcutsDialog } from './shortcuts-dialog.js';
 import { addressOf, go, route, type View } from './state/address.js';
-import { hasRight, loadSession, logOut, session, type Right } from './state/session.js';
+import { checkSession, hasRight, isRestarting, logOut, session, type Right } from './state/session.js';
 import { nextTheme, settings } from './state/settings.js';
 
 interface ViewEntry {
@@ -55,24 +56,26 @@ const VIEW_NAMES = Object.keys(VIEWS) as View[];
 /** A link still opens a view that is not offered, and the view then names the missing right. */
 const offeredViews = computed(() => VIEW_NAMES.filter((name) => VIEWS[name].rights?.some(hasRight) ?? true));
 
+function hasUnsavedChanges(): boolean {
+  return hasDrafts.peek() || hasSchemaDrafts();
+}
+
 addEventListener('beforeunload', (event) => {
-  if (hasDrafts.peek() || hasSchemaDrafts()) event.preventDefault();
+  // The next user must not be able to stay on the previous user's page.
+  if (hasUnsavedChanges() && !isRestarting.peek()) event.preventDefault();
 });
 
 export function App(): JSX.Element {
   const isOut = isLoginNeeded.value;
   const [isHelp, setHelp] = useState(false);
+  const [isLoggingOut, setLoggingOut] = useState(false);
   const { view, key, prefix, name } = route.value;
   const { title, Page } = VIEWS[view];
   const subject = isOut ? 'Log in' : (key ?? (prefix || name || title));
   const offered = offeredViews.value;
   const home = offered[0]!;
   const needsSchemas = !isOut && (view === 'data' || view === 'schemas');
-  useEffect(() => {
-    loadSession().catch(() => {
-      // The views say what is wrong.
-    });
-  }, []);
+  useEffect(checkSession, []);
   useEffect(() => (isOut ? undefined : followCluster()), [isOut, view]);
   useEffect(() => (isOut ? undefined : followMirror()), [isOut, view]);
   useEffect(() => (needsSchemas ? followSchemas() : undefined), [needsSchemas, view]);
@@ -93,17 +96,33 @@ export function App(): JSX.Element {
         <Login />
       ) : (
         <div class="app">
-          <Header onHelp={() => setHelp(true)} />
+          <Header onHelp={() => setHelp(true)} onAskToLogOut={() => setLoggingOut(true)} />
           <Page key={beganOffline.value} />
         </div>
       )}
       {isHelp && <ShortcutsDialog views={offered.map((each) => VIEWS[each])} onClose={() => setHelp(false)} />}
+      {isLoggingOut && (
+        <Confirm
+          title="Log out"
+          action="Discard and log out"
+          isDangerous
+          onConfirm={logOut}
+          onClose={() => setLoggingOut(false)}
+        >
+          <p>You have changes to values or schemas that are not saved. Logging out discards them.</p>
+        </Confirm>
+      )}
       <Toasts />
     </>
   );
 }
 
-function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
+interface HeaderProps {
+  readonly onHelp: () => void;
+  readonly onAskToLogOut: () => void;
+}
+
+function Header({ onHelp, onAskToLogOut }: HeaderProps): JSX.Element {
   const { view } = route.value;
   const theme = settings.theme.value;
   const isReadOnly = settings.isReadOnly.value;
@@ -156,7 +175,7 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
           <span class="user-name" title={user}>
             {user}
           </span>
-          <Button kind="quiet" onClick={() => void logOut().catch(showError)}>
+          <Button kind="quiet" onClick={() => (hasUnsavedChanges() ? onAskToLogOut() : void logOut().catch(showError))}>
             Log out
           </Button>
         </span>

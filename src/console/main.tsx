@@ -1,5 +1,7 @@
+import { effect } from '@preact/signals';
 import { render } from 'preact';
 import { App } from './app.js';
+import { isRestarting } from './state/session.js';
 import './styles/tokens.css';
 import './styles/base.css';
 import './styles/parts.css';
@@ -10,4 +12,4 @@ import './styles/cluster.css';
 import './styles/admin.css';
 import './styles/query.css';
 
-render(<App />, document.getElementById('console')!);
+effect(() => render(isRestarting.value ? null : <App />, document.getElementById('console')!));

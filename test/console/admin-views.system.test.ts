@@ -228,7 +228,7 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     assert.equal(new URL(page.url()).hash, '#/access?tab=roles&name=clerk');
     await send('PUT', 'auth/roles/clerk', { allow: [{ prefix: 'user/', rights: ['read'] }] });
     await button('Save', dialog).click();
-    await dialog.getByText('Somebody has changed clerk meanwhile').waitFor();
+    await dialog.getByText('the role "clerk" has changed since it was read').waitFor();
     await confirm('Cancel');
     await page.getByText('read: prefix user/').waitFor();
   });
@@ -316,6 +316,7 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
   await t.test('a plain user is told which right is missing, and can change the own password', async () => {
     await button('Log out').click();
     await logIn('ben', 'horse correct');
+    await open('schemas?name=user/');
     await isBlocked('Delete this schema', 'ben lacks the right "admin" here');
     await open('backups');
     await page.getByText('ben lacks the right "backup" here').waitFor();
@@ -334,6 +335,7 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
   await t.test('an administrator deletes a user and a role, and ends all tokens', async () => {
     await button('Log out').click();
     await logIn('ann', 'battery staple');
+    await open('access');
     await button('Delete the user ben').click();
     await confirm('Delete');
     await button('Roles').click();

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import * as calls from '../../client/management/calls.js';
+import { pausingFeedsWarning } from '../../client/management/feeds-without-user.js';
 import { isLoginNeeded, send } from '../api/request.js';
 import { authenticationSnippets, initCommand } from '../code/admin-snippets.js';
 import { Code } from '../code/code-block.js';
@@ -9,9 +10,9 @@ import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { SegmentedControl } from '../parts/fields.js';
 import { PageHead } from '../parts/page-head.js';
-import { PendingPage } from '../parts/states.js';
+import { Failure, PendingPage } from '../parts/states.js';
 import { go, route } from '../state/address.js';
-import { usePolled } from '../state/poll.js';
+import { useLoaded, usePolled } from '../state/poll.js';
 import { hasRight, loadSession, session, useAccessBlocked } from '../state/session.js';
 import { sayChanged } from './changes.js';
 import { PasswordDialog } from './password-dialog.js';
@@ -28,6 +29,8 @@ const EVERY_MS = 5_000;
 export function AccessView(): JSX.Element {
   const { error, again } = usePolled(loadSession, EVERY_MS);
   const [dialog, setDialog] = useState<'enable' | 'disable' | 'password' | null>(null);
+  // A new password changes the user's ETag, so the list must be read again.
+  const [passwordChanges, setPasswordChanges] = useState(0);
   const blocked = useAccessBlocked('admin');
   const ownBlocked = useAccessBlocked(null);
   const close = (): void => setDialog(null);
@@ -73,10 +76,12 @@ export function AccessView(): JSX.Element {
               onChange={(next) => go({ view: 'access', tab: next })}
             />
           )}
-          <List self={user} />
+          <List key={passwordChanges} self={user} />
         </>
       )}
-      {dialog === 'password' && user !== null && <PasswordDialog name={user} isOwn onClose={close} />}
+      {dialog === 'password' && user !== null && (
+        <PasswordDialog name={user} isOwn onSaved={() => setPasswordChanges(passwordChanges + 1)} onClose={close} />
+      )}
       {(dialog === 'enable' || dialog === 'disable') && (
         <SwitchDialog isOn={dialog === 'enable'} blocked={blocked} onClose={close} />
       )}
@@ -129,12 +134,14 @@ interface SwitchDialogProps {
 
 function SwitchDialog({ isOn, blocked, onClose }: SwitchDialogProps): JSX.Element {
   const state = isOn ? 'on' : 'off';
+  const feeds = useLoaded(isOn ? (signal) => send(calls.listFeeds, { signal }) : null, [isOn]);
+  const warning = feeds.value && pausingFeedsWarning(feeds.value);
   return (
     <Confirm
       title={`Turn authentication ${state}`}
       action={`Turn it ${state}`}
       isDangerous={!isOn}
-      blocked={blocked}
+      blocked={blocked ?? (isOn && feeds.value === null ? 'It is not known yet which feeds will pause' : null)}
       snippets={authenticationSnippets(isOn)}
       onClose={onClose}
       onConfirm={async () => {
@@ -150,6 +157,8 @@ function SwitchDialog({ isOn, blocked, onClose }: SwitchDialogProps): JSX.Elemen
           machines can reach still requires a login, unless it runs with <code>--insecure</code>.
         </p>
       )}
+      {warning !== null && <p class="warning">{warning}</p>}
+      {feeds.error !== null && <Failure error={feeds.error} isSmall />}
     </Confirm>
   );
 }

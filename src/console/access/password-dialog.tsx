@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import * as calls from '../../client/management/calls.js';
-import { ApiError, isLoginNeeded, send } from '../api/request.js';
+import { sendIfUnchanged } from '../api/conditional-change.js';
+import { ApiError, isLoginNeeded } from '../api/request.js';
 import { passwordSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field } from '../parts/fields.js';
@@ -12,21 +13,22 @@ interface PasswordDialogProps {
   readonly name: string;
   /** Changing one's own password requires the current password. */
   readonly isOwn: boolean;
+  /** Without an ETag, the user only has to exist. */
+  readonly etag?: string;
   readonly onSaved?: () => void;
   readonly onClose: () => void;
 }
 
-export function PasswordDialog({ name, isOwn, onSaved, onClose }: PasswordDialogProps): JSX.Element {
+export function PasswordDialog({ name, isOwn, etag = '*', onSaved, onClose }: PasswordDialogProps): JSX.Element {
   const [currentPassword, setCurrent] = useState('');
   const [password, setPassword] = useState('');
   const [repeated, setRepeated] = useState('');
   const save = async (): Promise<void> => {
-    const done = await send(calls.setUser(name, { password, ...(isOwn && { currentPassword }) })).catch(
-      (error: unknown) => {
-        if (!(error instanceof ApiError) || error.details['path'] !== '/currentPassword') throw error;
-        throw new ApiError(error.status, 'wrong_password', 'the current password is wrong');
-      },
-    );
+    const call = calls.setUser(name, { password, ...(isOwn && { currentPassword }) });
+    const done = await sendIfUnchanged(call, etag).catch((error: unknown) => {
+      if (!(error instanceof ApiError) || error.details['path'] !== '/currentPassword') throw error;
+      throw new ApiError(error.status, 'wrong_password', 'the current password is wrong');
+    });
     sayChanged(`${name} has a new password`, done);
     // The change has ended this login too.
     if (isOwn) await logIn(name, password).catch(() => (isLoginNeeded.value = true));

@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import type { AccessKind } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
+import { sendIfUnchanged } from '../api/conditional-change.js';
 import { send } from '../api/request.js';
 import { removeSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
@@ -10,14 +11,15 @@ interface RemoveDialogProps {
   readonly kind: AccessKind;
   /** The name of a user or role, or the id of a token. */
   readonly name: string;
+  /** A token has no ETag, because it never changes. */
+  readonly etag?: string;
   readonly blocked: string | null;
   /** What will happen. */
   readonly children: ComponentChildren;
-  readonly onRemoved: () => void;
   readonly onClose: () => void;
 }
 
-export function RemoveDialog({ kind, name, blocked, children, onRemoved, onClose }: RemoveDialogProps): JSX.Element {
+export function RemoveDialog({ kind, name, etag, blocked, children, onClose }: RemoveDialogProps): JSX.Element {
   const [action, done] = kind === 'tokens' ? ['Revoke', 'Revoked'] : ['Delete', 'Deleted'];
   const what = `the ${kind.slice(0, -1)} ${name}`;
   return (
@@ -29,8 +31,8 @@ export function RemoveDialog({ kind, name, blocked, children, onRemoved, onClose
       snippets={removeSnippets(kind, name)}
       onClose={onClose}
       onConfirm={async () => {
-        sayChanged(`${done} ${what}`, await send(calls.deleteAccess(kind, name)));
-        onRemoved();
+        const call = calls.deleteAccess(kind, name);
+        sayChanged(`${done} ${what}`, await (etag === undefined ? send(call) : sendIfUnchanged(call, etag)));
       }}
     >
       {children}

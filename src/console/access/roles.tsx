@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterRight, KeyRight, Role, Rule } from '../../base/roles.js';
 import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
+import { sendIfUnchanged } from '../api/conditional-change.js';
 import { listSnippets, roleSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
@@ -11,12 +11,9 @@ import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
 import { Empty } from '../parts/states.js';
 import { count, visible } from '../parts/text.js';
 import { addressOf, change, route } from '../state/address.js';
-import { usePolledList } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
-import { mustBeUnchanged, sayChanged } from './changes.js';
+import { sayChanged, useEntries, type Tagged } from './changes.js';
 import { RemoveDialog } from './remove-dialog.js';
-
-const EVERY_MS = 10_000;
 
 /** All keys are a choice of their own, so that a field that was left empty does not allow them. */
 const SCOPES = { prefix: 'Prefix', key: 'Key', all: 'All keys' };
@@ -32,13 +29,19 @@ const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
 ];
 
 export function Roles(): JSX.Element {
-  const roles = usePolledList(calls.listAccess('roles'), EVERY_MS);
-  const users = usePolledList(calls.listAccess('users'), EVERY_MS).value;
+  const roles = useEntries('roles');
+  const users = useEntries('users').value;
   const blocked = useAccessBlocked('admin');
   const [isNew, setNew] = useState(false);
-  const [removed, setRemoved] = useState<string | null>(null);
+  const [removed, setRemoved] = useState<Tagged<Role> | null>(null);
   const { name } = route.value;
   const open = roles.value?.find((role) => role.name === name);
+  // The list is outdated after a change, and after a conflict too.
+  const close = (): void => {
+    setNew(false);
+    setRemoved(null);
+    roles.again();
+  };
   return (
     <>
       {name !== undefined && roles.value !== null && open === undefined && (
@@ -71,19 +74,18 @@ export function Roles(): JSX.Element {
                 icon="trash"
                 label={`Delete the role ${role.name}`}
                 blocked={blocked ?? (owners ? `Remove it from its ${count(owners, 'user')} first` : null)}
-                onClick={() => setRemoved(role.name)}
+                onClick={() => setRemoved(role)}
               />
             </Entry>
           );
         }}
       />
-      {isNew && <RoleDialog role={null} blocked={blocked} onSaved={roles.again} onClose={() => setNew(false)} />}
+      {isNew && <RoleDialog role={null} blocked={blocked} onClose={close} />}
       {open !== undefined && (
         <RoleDialog
           key={open.name}
           role={open}
           blocked={blocked}
-          onSaved={roles.again}
           onClose={() => {
             change({ name: undefined });
             roles.again();
@@ -91,13 +93,7 @@ export function Roles(): JSX.Element {
         />
       )}
       {removed !== null && (
-        <RemoveDialog
-          kind="roles"
-          name={removed}
-          blocked={blocked}
-          onRemoved={roles.again}
-          onClose={() => setRemoved(null)}
-        >
+        <RemoveDialog kind="roles" name={removed.name} etag={removed.etag} blocked={blocked} onClose={close}>
           <p>Tokens from an external identity provider that name this role lose its rights. This can't be undone.</p>
         </RemoveDialog>
       )}
@@ -107,9 +103,8 @@ export function Roles(): JSX.Element {
 
 interface RoleDialogProps {
   /** Null for a new role. */
-  readonly role: Role | null;
+  readonly role: Tagged<Role> | null;
   readonly blocked: string | null;
-  readonly onSaved: () => void;
   readonly onClose: () => void;
 }
 
@@ -120,7 +115,7 @@ interface Row {
   readonly rights: readonly KeyRight[];
 }
 
-function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.Element {
+function RoleDialog({ role, blocked, onClose }: RoleDialogProps): JSX.Element {
   // Keeps the role as it was when the dialog opened, because the list is still polled.
   const [base] = useState(role);
   const [name, setName] = useState(base?.name ?? '');
@@ -141,10 +136,9 @@ function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.E
       {...(problem === null && { snippets: roleSnippets(wanted) })}
       onClose={onClose}
       onConfirm={async () => {
-        await mustBeUnchanged('roles', name, base);
         const { name: _, ...role } = wanted;
-        sayChanged(`${base === null ? 'Created' : 'Saved'} the role ${name}`, await send(calls.setRole(name, role)));
-        onSaved();
+        const done = await sendIfUnchanged(calls.setRole(name, role), base?.etag);
+        sayChanged(`${base === null ? 'Created' : 'Saved'} the role ${name}`, done);
       }}
     >
       {base === null && <Field label="Name" value={name} onInput={setName} isFirst />}

@@ -93,8 +93,10 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
           kind="tokens"
           name={revoked.id}
           blocked={blocked}
-          onRemoved={tokens.again}
-          onClose={() => setRevoked(null)}
+          onClose={() => {
+            setRevoked(null);
+            tokens.again();
+          }}
         >
           <p>
             Programs with this token of {revoked.user}

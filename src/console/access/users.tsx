@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { RightQuestion, User } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
+import { sendIfUnchanged } from '../api/conditional-change.js';
 import { send } from '../api/request.js';
 import { listSnippets, questionSnippets, userSnippets } from '../code/admin-snippets.js';
 import { SameAsCode } from '../code/code-block.js';
@@ -12,14 +13,11 @@ import { Entry, EntryList } from '../parts/entry-list.js';
 import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
 import { describedError, Empty, Failure, Loading } from '../parts/states.js';
 import { addressOf, change, route } from '../state/address.js';
-import { usePolledList } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
-import { mustBeUnchanged, sayChanged } from './changes.js';
+import { sayChanged, useEntries, type Tagged } from './changes.js';
 import { PasswordDialog } from './password-dialog.js';
 import { RemoveDialog } from './remove-dialog.js';
 import { roleText } from './roles.js';
-
-const EVERY_MS = 10_000;
 
 const RIGHTS = {
   read: 'read',
@@ -35,13 +33,17 @@ const SCOPES = { key: 'One key', prefix: 'All keys with a prefix' };
 const TYPING_MS = 200;
 
 export function Users({ self }: { readonly self: string }): JSX.Element {
-  const users = usePolledList(calls.listAccess('users'), EVERY_MS);
+  const users = useEntries('users');
   const blocked = useAccessBlocked('admin');
-  const [dialog, setDialog] = useState<'new' | readonly ['password' | 'right' | 'delete', User] | null>(null);
+  const [dialog, setDialog] = useState<'new' | readonly ['password' | 'right' | 'delete', Tagged<User>] | null>(null);
   const [action, chosen] = dialog === null || dialog === 'new' ? [] : dialog;
   const { name } = route.value;
   const open = users.value?.find((user) => user.name === name);
-  const close = (): void => setDialog(null);
+  // The list is outdated after a change, and after a conflict too.
+  const close = (): void => {
+    setDialog(null);
+    users.again();
+  };
   return (
     <>
       {name !== undefined && users.value !== null && open === undefined && (
@@ -89,13 +91,12 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
           </Entry>
         )}
       />
-      {dialog === 'new' && <UserDialog user={null} blocked={blocked} onSaved={users.again} onClose={close} />}
+      {dialog === 'new' && <UserDialog user={null} blocked={blocked} onClose={close} />}
       {open !== undefined && (
         <UserDialog
           key={open.name}
           user={open}
           blocked={blocked}
-          onSaved={users.again}
           onClose={() => {
             change({ name: undefined });
             users.again();
@@ -107,12 +108,12 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
         <PasswordDialog
           name={chosen.name}
           isOwn={chosen.name === self && chosen.hasPassword}
-          onSaved={users.again}
+          etag={chosen.etag}
           onClose={close}
         />
       )}
       {action === 'delete' && chosen !== undefined && (
-        <RemoveDialog kind="users" name={chosen.name} blocked={blocked} onRemoved={users.again} onClose={close}>
+        <RemoveDialog kind="users" name={chosen.name} etag={chosen.etag} blocked={blocked} onClose={close}>
           <p>
             All logins and tokens of {chosen.name} end within a second
             {chosen.name === self && ', including your current login'}. Keys stay as they are. This can't be undone.
@@ -163,9 +164,8 @@ function RightDialog({ user, onClose }: { readonly user: string; readonly onClos
 
 interface UserDialogProps {
   /** Null for a new user. */
-  readonly user: User | null;
+  readonly user: Tagged<User> | null;
   readonly blocked: string | null;
-  readonly onSaved: () => void;
   readonly onClose: () => void;
 }
 
@@ -174,13 +174,13 @@ function isForeign(name: string): boolean {
   return name.includes('#');
 }
 
-function UserDialog({ user, blocked, onSaved, onClose }: UserDialogProps): JSX.Element {
+function UserDialog({ user, blocked, onClose }: UserDialogProps): JSX.Element {
   // Keeps the user as it was when the dialog opened, because the list is still polled.
   const [base] = useState(user);
   const [name, setName] = useState(base?.name ?? '');
   const [password, setPassword] = useState('');
   const [roles, setRoles] = useState(base?.roles ?? []);
-  const known = usePolledList(calls.listAccess('roles'), EVERY_MS);
+  const known = useEntries('roles');
   const hasPassword = password !== '' && !isForeign(name);
   return (
     <Confirm
@@ -190,10 +190,11 @@ function UserDialog({ user, blocked, onSaved, onClose }: UserDialogProps): JSX.E
       snippets={userSnippets(name || 'NAME', roles, hasPassword)}
       onClose={onClose}
       onConfirm={async () => {
-        await mustBeUnchanged('users', name, base);
-        const done = await send(calls.setUser(name, { roles, ...(hasPassword && { password }) }));
+        const done = await sendIfUnchanged(
+          calls.setUser(name, { roles, ...(hasPassword && { password }) }),
+          base?.etag,
+        );
         sayChanged(`${base === null ? 'Created' : 'Saved'} the user ${name}`, done);
-        onSaved();
       }}
     >
       {base === null && (

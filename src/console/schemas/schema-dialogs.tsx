@@ -2,8 +2,8 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SchemaChange, SchemaMode } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
-import { ApiError, send } from '../api/request.js';
-import { readSchemas, type PrefixSchema } from '../api/schemas.js';
+import { sendIfUnchanged } from '../api/conditional-change.js';
+import type { PrefixSchema } from '../api/schemas.js';
 import { deleteSchemaSnippets, setSchemaSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
@@ -40,9 +40,7 @@ export function SetSchemaDialog(props: SetSchemaDialogProps): JSX.Element {
       {...(blocked === null && { snippets: setSchemaSnippets(prefix, text, mode) })}
       onClose={onClose}
       onConfirm={async () => {
-        await mustBeUnchanged(prefix, replaced);
-        const done = await send(calls.setSchema(prefix, text, mode));
-        await readSchemasAgain();
+        const done = await changeSchema(calls.setSchema(prefix, text, mode), replaced);
         onSaved?.();
         showToast(
           sentenceOf(`The schema of ${visible(prefix)} ${mode === 'warn' ? 'only warns' : 'is enforced'}`, done),
@@ -77,9 +75,7 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
   const { prefix, text, mode, schemaVersion } = shown;
   const above = currentSchemas.value?.findLast((each) => each.prefix !== prefix && prefix.startsWith(each.prefix));
   const undo = async (): Promise<void> => {
-    await mustBeUnchanged(prefix, undefined);
-    await send(calls.setSchema(prefix, text, mode, schemaVersion));
-    await readSchemasAgain();
+    await changeSchema(calls.setSchema(prefix, text, mode, schemaVersion), undefined);
   };
   return (
     <Confirm
@@ -90,9 +86,7 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
       snippets={deleteSchemaSnippets(prefix)}
       onClose={onClose}
       onConfirm={async () => {
-        await mustBeUnchanged(prefix, shown);
-        const done = await send(calls.deleteSchema(prefix));
-        await readSchemasAgain();
+        const done = await changeSchema(calls.deleteSchema(prefix), shown);
         onDeleted();
         go({ view: 'schemas' });
         showToast(sentenceOf(`Deleted the schema of ${visible(prefix)}`, done), { label: 'Undo', run: undo });
@@ -108,15 +102,9 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
   );
 }
 
-/**
- * The API has no conditions for schemas, so a change in the moment between this read and the write
- * is not noticed.
- */
-async function mustBeUnchanged(prefix: string, shown: PrefixSchema | undefined): Promise<void> {
-  const found = (await readSchemas()).find((schema) => schema.prefix === prefix);
-  if (found?.text === shown?.text && found?.mode === shown?.mode) return;
-  void readSchemasAgain();
-  throw new ApiError(0, 'changed_meanwhile', 'someone else changed this schema. Review their change before saving');
+/** Sends the call if the schema is still `shown`. The page then shows the new schema, or the conflicting one. */
+function changeSchema<Json>(call: calls.Call<Json>, shown: PrefixSchema | undefined): Promise<Json> {
+  return sendIfUnchanged(call, shown && `"${shown.version}"`).finally(readSchemasAgain);
 }
 
 function sentenceOf(done: string, { unchecked = [], pending = [] }: SchemaChange): string {

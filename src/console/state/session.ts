@@ -12,10 +12,41 @@ const READ_ONLY = 'The console is in read-only mode';
 
 export const session = signal<Session | null>(null);
 
+/** True from a change of the user until the page has loaded again. Nothing is shown meanwhile. */
+export const isRestarting = signal(false);
+
+/** The user whose data this page may hold. It is null for an anonymous user, and undefined until the node has told. */
+let pageUser: string | null | undefined;
+
+/** All tabs of a browser share the login cookie, so they tell each other when it changes. */
+const tabs = new BroadcastChannel('cairn.user');
+tabs.addEventListener('message', ({ data }) => (data === 'logout' ? restart() : checkSession()));
+// The cookie also holds for the other ports of this host, whose tabs the channel does not reach.
+addEventListener('focus', checkSession);
+
+export function checkSession(): void {
+  loadSession().catch(() => {
+    // The views say what is wrong.
+  });
+}
+
+/** Loads the page again, which drops every cache, draft and request of the previous user, wherever it is kept. */
+function restart(): void {
+  isRestarting.value = true;
+  // The address names the keys and filters of the previous user. A link that has led to the login is kept.
+  if (typeof pageUser === 'string') history.replaceState(null, '', location.pathname);
+  location.reload();
+}
+
 /** Rejects if the node can't identify the user. */
 export async function loadSession(): Promise<void> {
   const found = await send(calls.getSession);
-  session.value = found.initialized && !found.required ? { ...found, user: await optionalUser() } : found;
+  const user = found.initialized && !found.required ? await optionalUser() : found.user;
+  // While no login is required, everybody may see what an anonymous user has seen.
+  const isPublic = pageUser === undefined || (pageUser === null && !found.required);
+  if (user !== pageUser && !isPublic) return restart();
+  pageUser = user;
+  session.value = { ...found, user };
 }
 
 /** Returns the user who has logged in while authentication is off. Only calls about access reveal that user. */
@@ -41,28 +72,21 @@ export async function logInWithToken(token: string): Promise<void> {
 }
 
 async function beginSession(proof: 'password' | 'token'): Promise<void> {
-  try {
-    await loadSession();
-  } catch (error) {
-    if (!(error instanceof ApiError) || error.code !== 'unauthenticated') throw error;
-    session.value = null;
-  }
-  if ((session.peek()?.user ?? null) === null) {
+  if ((await optionalUser()) === null) {
     const reason = `The ${proof} is right, but browsers keep a login only on pages with https:// or from the same machine.`;
     throw new ApiError(0, 'no_cookie', reason);
   }
+  tabs.postMessage('login');
+  // If the first request for the session has failed, the page may hold the data of an unknown user.
+  pageUser ??= null;
+  await loadSession();
   isLoginNeeded.value = false;
 }
 
 export async function logOut(): Promise<void> {
   await send(calls.logOut, { isRead: true });
-  const last = session.peek();
-  if (last?.required === false) {
-    session.value = { ...last, user: null };
-    return;
-  }
-  session.value = null;
-  isLoginNeeded.value = true;
+  tabs.postMessage('logout');
+  restart();
 }
 
 /** The only keys and prefixes that the user may read, or null: the user may read all. */
