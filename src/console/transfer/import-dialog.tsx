@@ -40,6 +40,13 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
   }, [isRunning]);
 
   const plan = check !== null && 'plan' in check ? check.plan : null;
+  // Choosing the same file again fires `cancel`, although its content may be new. That event would close the dialog.
+  const choose = (event: JSX.TargetedEvent<HTMLInputElement>): void => {
+    event.stopPropagation();
+    const chosen = event.currentTarget.files?.[0] ?? null;
+    if (chosen !== file) setProgress(null);
+    setFile(chosen);
+  };
   const run = async (): Promise<void> => {
     if (file === null || plan === null) return;
     setProgress({ written: 0, isRunning: true });
@@ -72,14 +79,7 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
       </p>
       <label class="field">
         <span>File</span>
-        <input
-          type="file"
-          disabled={isRunning}
-          onChange={(event) => {
-            setProgress(null);
-            setFile(event.currentTarget.files?.[0] ?? null);
-          }}
-        />
+        <input type="file" disabled={isRunning} onChange={choose} onCancel={choose} />
       </label>
       {prefix !== '' && (
         <label class="choice">
