@@ -1,6 +1,6 @@
 import { batch, computed, signal } from '@preact/signals';
 import { clusterNow, timeMsOf } from '../api/cluster-time.js';
-import { deleteKey, isSameValue, readKey, writeKey, type Stored } from '../api/keys.js';
+import { deleteKey, isSameContent, readKey, writeKey, type Stored } from '../api/keys.js';
 import { ApiError } from '../api/request.js';
 import { isUnknownOutcome } from '../api/write-once.js';
 import { keyWord } from '../code/snippets.js';
@@ -184,7 +184,7 @@ export class OpenKey {
     if (draft === undefined || stored === null) return;
     const { base, text, unconfirmed } = draft;
     if (base === null && text === NEW_TEXT) this.#setDraft(null);
-    else if (base !== null && isSameValue(base, stored)) this.#setDraft({ ...draft, base: stored });
+    else if (base !== null && isSameContent(base, stored)) this.#setDraft({ ...draft, base: stored });
     else if (stored.text === unconfirmed && (stored.expiresAtMs === null) === (ttlOf(draft) === null)) {
       this.saveError.value = null;
       this.#setDraft(valueOf(draft) === unconfirmed ? null : { text, base: stored });
@@ -223,7 +223,7 @@ export async function restoreKey(key: string, then: Stored | null, ifRevision: n
     await deleteKey(key, ifRevision);
     return 0;
   }
-  if (hasExpired(then)) {
+  if (isPastExpiry(then)) {
     const command = `cairn restore ${keyWord(key)} --at ${at ?? then.revision} --ttl 0`;
     throw new ApiError(
       0,
@@ -238,7 +238,7 @@ export async function restoreKey(key: string, then: Stored | null, ifRevision: n
   });
 }
 
-export function hasExpired({ expiresAtMs }: Stored): boolean {
+export function isPastExpiry({ expiresAtMs }: Stored): boolean {
   return expiresAtMs !== null && expiresAtMs <= clusterNow();
 }
 

@@ -12,7 +12,7 @@ import { clockTime, count, visible } from '../parts/text.js';
 import { describedError, Pending } from '../parts/states.js';
 import { change } from '../state/address.js';
 import { useLoaded } from '../state/poll.js';
-import { hasExpired, restoreKey, secondsLeft } from './open-key.js';
+import { isPastExpiry, restoreKey, secondsLeft } from './open-key.js';
 import { refreshTree } from './tree.js';
 
 interface RestoreDialogProps {
@@ -135,7 +135,7 @@ async function readPastValues(differences: readonly Difference[], at: number, si
   const readNext = async (): Promise<void> => {
     for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
       next.stored = await readKey(next.key, at, signal);
-      if (next.stored === null || hasExpired(next.stored)) next.effect = 'leaves out';
+      if (next.stored === null || isPastExpiry(next.stored)) next.effect = 'leaves out';
     }
   };
   await Promise.all(Array.from({ length: CONCURRENT_READS }, readNext));
@@ -153,7 +153,7 @@ async function restoreGroup(differences: readonly Difference[], at: number): Pro
     const name = JSON.stringify(key);
     const ttl = secondsLeft(stored);
     // A value that has expired since the list was made is absent, as if it had been restored at once.
-    if (stored === null || hasExpired(stored)) success.push(`{"op":"delete","key":${name}}`);
+    if (stored === null || isPastExpiry(stored)) success.push(`{"op":"delete","key":${name}}`);
     else if (stored.contentType !== '') raw.push(difference);
     else success.push(`{"op":"put","key":${name},"value":${stored.text}${ttl === null ? '' : `,"ttl":${ttl}`}}`);
   }
