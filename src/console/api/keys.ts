@@ -106,7 +106,7 @@ export async function readKey(key: string, at?: number, signal?: AbortSignal): P
   };
 }
 
-export function isSameContent(a: Stored, b: Stored): boolean {
+export function areEqualValues(a: Stored, b: Stored): boolean {
   if (a.contentType !== b.contentType || a.bytes.length !== b.bytes.length) return false;
   return a.bytes.every((byte, i) => byte === b.bytes[i]);
 }

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { query } from '../../client/management/calls.js';
 import { timeMsOf } from '../api/cluster-time.js';
-import { deleteKey, isSameContent, keyPath, readKey, type Stored } from '../api/keys.js';
+import { deleteKey, areEqualValues, keyPath, readKey, type Stored } from '../api/keys.js';
 import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';
 import { CodeButton, type Action } from '../code/code-button.js';
@@ -349,7 +349,7 @@ function Comparison({ present, then }: { readonly present: OpenKey; readonly the
   const now = present.stored.value;
   const differsOnlyInType = then?.text === now?.text && then?.contentType !== now?.contentType;
   if (then?.text === null || now?.text === null || differsOnlyInType) {
-    const isSame = then !== null && now !== null && isSameContent(then, now);
+    const isSame = then !== null && now !== null && areEqualValues(then, now);
     const difference = `The values differ. Then: ${summary(then)}. Now: ${summary(now)}.`;
     return <p class="note">{isSame ? 'Both values are the same.' : difference}</p>;
   }

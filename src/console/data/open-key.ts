@@ -1,6 +1,6 @@
 import { batch, computed, signal } from '@preact/signals';
 import { clusterNow, timeMsOf } from '../api/cluster-time.js';
-import { deleteKey, isSameContent, readKey, writeKey, type Stored } from '../api/keys.js';
+import { deleteKey, areEqualValues, readKey, writeKey, type Stored } from '../api/keys.js';
 import { ApiError } from '../api/request.js';
 import { isUnknownOutcome } from '../api/write-once.js';
 import { keyWord } from '../code/snippets.js';
@@ -184,7 +184,7 @@ export class OpenKey {
     if (draft === undefined || stored === null) return;
     const { base, text, unconfirmed } = draft;
     if (base === null && text === NEW_TEXT) this.#setDraft(null);
-    else if (base !== null && isSameContent(base, stored)) this.#setDraft({ ...draft, base: stored });
+    else if (base !== null && areEqualValues(base, stored)) this.#setDraft({ ...draft, base: stored });
     else if (stored.text === unconfirmed && (stored.expiresAtMs === null) === (ttlOf(draft) === null)) {
       this.saveError.value = null;
       this.#setDraft(valueOf(draft) === unconfirmed ? null : { text, base: stored });
