@@ -103,8 +103,12 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
 }
 
 /** Sends the call if the schema is still `shown`. The page then shows the new schema, or the conflicting one. */
-function changeSchema<Json>(call: calls.Call<Json>, shown: PrefixSchema | undefined): Promise<Json> {
-  return sendIfUnchanged(call, shown && `"${shown.version}"`).finally(readSchemasAgain);
+async function changeSchema<Json>(call: calls.Call<Json>, shown: PrefixSchema | undefined): Promise<Json> {
+  try {
+    return await sendIfUnchanged(call, shown && `"${shown.version}"`);
+  } finally {
+    await readSchemasAgain();
+  }
 }
 
 function sentenceOf(done: string, { unchecked = [], pending = [] }: SchemaChange): string {
