@@ -86,7 +86,7 @@ function noAnswer(): ApiError {
   return new ApiError(0, 'no_answer', `The node at ${location.host} does not answer.`);
 }
 
-export function isForbidden(error: unknown): boolean {
+export function isMissingRight(error: unknown): boolean {
   return error instanceof ApiError && error.code === 'forbidden';
 }
 

@@ -2,7 +2,7 @@ import { computed } from '@preact/signals';
 import * as calls from '../../client/management/calls.js';
 import { noteClockSteps, noteClusterTime } from '../api/cluster-time.js';
 import { currentMirror } from '../api/mirror.js';
-import { isForbidden, send } from '../api/request.js';
+import { isMissingRight, send } from '../api/request.js';
 import { route, type View } from '../state/address.js';
 import { poller } from '../state/poll.js';
 import { hasRight, type Right } from '../state/session.js';
@@ -23,7 +23,7 @@ async function read(signal: AbortSignal): Promise<ClusterState> {
 /** A right may come back, so a refusal ends the polling only in the header of a user who has no such view. */
 function pauseMs(view: View, right: Right, error: unknown): number | null {
   if (route.peek().view === view) return EVERY_MS;
-  return isForbidden(error) && !hasRight(right) ? null : ELSEWHERE_MS;
+  return isMissingRight(error) && !hasRight(right) ? null : ELSEWHERE_MS;
 }
 
 const cluster = poller(read, (error) => pauseMs('cluster', 'metrics', error));
@@ -48,7 +48,7 @@ export const currentCluster = computed((): ClusterState | null => {
 /** Null before the first response, and if the user may not see the cluster. */
 export const currentHealth = computed((): Health | null => {
   const [state, error] = [cluster.value.value, cluster.error.value];
-  if (error !== null) return isForbidden(error) ? null : healthAfter(error, state);
+  if (error !== null) return isMissingRight(error) ? null : healthAfter(error, state);
   if (state === null) return null;
   const health = healthOf(state);
   const trouble = backupPoller.value.value?.trouble;

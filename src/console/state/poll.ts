@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
 import type { List } from '../../client/management/bodies.js';
 import type { Call } from '../../client/management/calls.js';
-import { isForbidden, send, untilSilent } from '../api/request.js';
+import { isMissingRight, send, untilSilent } from '../api/request.js';
 
 type Read<T> = (signal: AbortSignal) => Promise<T>;
 
@@ -40,7 +40,7 @@ export function poller<T>(read: Read<T>, pauseMs: (error: unknown) => number | n
     const result = await settled(Promise.race([read(stopped), untilSilent(stopped)]));
     if (stopped.aborted) return;
     current.abort();
-    if (result.error === null || isForbidden(result.error)) value.value = result.value;
+    if (result.error === null || isMissingRight(result.error)) value.value = result.value;
     error.value = result.error;
     later();
   };

@@ -1,4 +1,4 @@
-import type { JSX } from 'preact';
+import type { JSX, TargetedEvent } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { clusterNow } from '../api/cluster-time.js';
 import { ApiError } from '../api/request.js';
@@ -41,7 +41,7 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
 
   const plan = check !== null && 'plan' in check ? check.plan : null;
   // Choosing the same file again fires `cancel`, although its content may be new. That event would close the dialog.
-  const choose = (event: JSX.TargetedEvent<HTMLInputElement>): void => {
+  const choose = (event: TargetedEvent<HTMLInputElement>): void => {
     event.stopPropagation();
     const chosen = event.currentTarget.files?.[0] ?? null;
     if (chosen !== file) setProgress(null);
