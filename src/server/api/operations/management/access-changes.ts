@@ -105,21 +105,21 @@ export async function commitIfUnchanged(
     // The right comes first, because a failed condition reveals whether a name exists.
     throwIf(isOwn(identity.user, wanted, current) ? identity.refusal() : identity.clusterRefusal('admin'));
     const found = current[`${kind}s`].find((entry) => entry.name === name);
-    requireCondition(condition, `the ${kind} "${name}"`, found && versionOf(found));
+    requireCondition(condition, `the ${kind} "${name}"`, found && contentVersionOf(found));
     return wanted;
   };
   return recorded(calls, exchange, calls.access.update(identity.principal, plan), () => wanted);
 }
 
 /** Users and roles store no version, so their ETag is a hash. `since` stands in for the password, which is secret. */
-export function versionOf(entry: User | Role): number {
+export function contentVersionOf(entry: User | Role): number {
   const content = 'since' in entry ? [entry.name, entry.roles, entry.since] : entry;
   // A condition cannot name the version 0.
   return createHash('sha256').update(JSON.stringify(content)).digest().readUIntBE(0, 6) + 1;
 }
 
 export function etagsOf(entries: readonly (User | Role)[]): Record<string, string> {
-  return Object.fromEntries(entries.map((entry) => [entry.name, `"${versionOf(entry)}"`]));
+  return Object.fromEntries(entries.map((entry) => [entry.name, `"${contentVersionOf(entry)}"`]));
 }
 
 /** The answer to a change: 202 while some nodes do not know it. */

@@ -24,7 +24,7 @@ import {
   NOT_FOUND,
   rule,
   stored,
-  versionOf,
+  contentVersionOf,
 } from './access-changes.js';
 import { configOf, FOR_ADMINS, ROLE_NAME } from './access-policy.js';
 import { jsonRoute, managementOperation, Tagged } from './json-route.js';
@@ -62,7 +62,7 @@ export const ROLES = managementOperation(
     pathParameter: inPath('name'),
     async answer({ argument }, { accessCalls }) {
       const found = mustHave('role', (await configOf(accessCalls)).roles, argument);
-      return new Tagged(found, versionOf(found));
+      return new Tagged(found, contentVersionOf(found));
     },
   }),
   jsonRoute({

@@ -28,7 +28,7 @@ import {
   NOT_FOUND,
   requireUser,
   stored,
-  versionOf,
+  contentVersionOf,
 } from './access-changes.js';
 import { configOf, FOR_ADMINS, FOR_USERS, USER_NAME } from './access-policy.js';
 import type { ManagementCalls } from './calls.js';
@@ -66,7 +66,7 @@ export const USERS = managementOperation(
     pathParameter: inPath('name'),
     async answer({ argument }, { accessCalls }) {
       const found = mustHave('user', (await configOf(accessCalls)).users, argument);
-      return new Tagged(entryOf(found), versionOf(found));
+      return new Tagged(entryOf(found), contentVersionOf(found));
     },
   }),
   jsonRoute({
