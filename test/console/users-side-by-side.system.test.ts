@@ -152,4 +152,13 @@ test('several users of one cluster and of one browser', { skip: NO_BROWSER }, as
     await open('schemas?name=orders/');
     await schemaEditor.getByText('array').waitFor();
   });
+
+  await t.test('the tree lists a prefix once, although two roles allow it', async () => {
+    await call('PUT', 'auth/roles/auditor', { allow: [...readOnly.allow, { key: 'report', rights: ['read'] }] });
+    await call('PUT', 'auth/users/ben', { roles: ['clerk', 'auditor'] });
+    await open('data');
+    await page.reload();
+    await page.getByRole('treeitem', { name: 'report' }).waitFor();
+    assert.deepEqual(await page.getByRole('treeitem').locator('.name').allTextContents(), ['orders/', 'report']);
+  });
 });

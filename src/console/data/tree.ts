@@ -130,7 +130,9 @@ export async function loadLevel(prefix: string, from: string): Promise<void> {
 function partsBelow(prefix: string): Entry[] | null {
   const parts = readable.peek();
   if (parts === null || (prefix !== '' && untracked(() => isMirrored(prefix)))) return null;
-  return parts.flatMap(entryOfRule).filter((entry) => nameOf(entry).startsWith(prefix));
+  const entries = parts.flatMap(entryOfRule).filter((entry) => nameOf(entry).startsWith(prefix));
+  // Several roles of a user may allow the same keys.
+  return [...new Map(entries.map((entry) => [`${entry.kind} ${nameOf(entry)}`, entry])).values()];
 }
 
 function entryOfRule({ prefix, key }: { readonly prefix?: string; readonly key?: string }): Entry[] {
