@@ -40,6 +40,19 @@ test('a file that is chosen again is checked again', { skip: NO_BROWSER }, async
   await page.getByText('Imported 2 keys').waitFor();
 });
 
+test('a new schema is typed at once', { skip: NO_BROWSER }, async (t) => {
+  const { page } = await openSharedConsole(t, { view: '#/schemas' });
+  await page.getByRole('button', { name: 'New schema' }).first().click();
+  await page.getByRole('dialog').getByLabel('Prefix').fill('order:');
+  await page.keyboard.press('Enter');
+  await page.locator('.cm-focused').waitFor();
+  await page.keyboard.type(', "title": "Why?"');
+  await page
+    .getByRole('textbox', { name: 'Schema of order:' })
+    .getByText('"properties": {}, "title": "Why?"')
+    .waitFor();
+});
+
 test('a patch may be relaxed JSON, as the filter may', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, origin } = await openSharedConsole(t);
   await cluster.call('n1', 'PUT', '/api/v1/kv/task:1', '{"value":{"n":1}}');

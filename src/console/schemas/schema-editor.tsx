@@ -40,6 +40,9 @@ interface Draft {
 /** Changes that are not saved yet, by prefix. They survive a visit to another page. */
 const drafts = signal<ReadonlyMap<string, Draft>>(new Map());
 
+/** The prefix whose editor takes the focus as soon as it is shown. */
+export const prefixToFocus = signal<string | null>(null);
+
 export function hasSchemaDrafts(): boolean {
   return drafts.peek().size > 0;
 }
@@ -130,6 +133,7 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
           isReadOnly={blocked !== null}
           label={`Schema of ${visible(prefix)}`}
           onChange={(next) => edit(prefix, next)}
+          onFocused={prefixToFocus.value === prefix ? () => (prefixToFocus.value = null) : undefined}
         />
       </div>
       <SchemaCheck prefix={prefix} text={text.value} blocked={noJson} />

@@ -11,7 +11,7 @@ import { visible } from '../parts/text.js';
 import { addressOf, go, route } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
 import { currentSchemas, readSchemasAgain, schemasError } from './current-schemas.js';
-import { FIRST_TEXT, SchemaEditor } from './schema-editor.js';
+import { FIRST_TEXT, prefixToFocus, SchemaEditor } from './schema-editor.js';
 import { SchemaLabels } from './schema-mark.js';
 
 const MAX_PREFIX_BYTES = 1_024;
@@ -89,7 +89,10 @@ function NewSchemaDialog({ onClose }: { readonly onClose: () => void }): JSX.Ele
       action="Write the schema"
       blocked={whyNoPrefix(prefix)}
       onClose={onClose}
-      onConfirm={async () => go({ view: 'schemas', name: prefix })}
+      onConfirm={async () => {
+        prefixToFocus.value = prefix;
+        go({ view: 'schemas', name: prefix });
+      }}
     >
       <Field
         label="Prefix"
