@@ -30,3 +30,13 @@ test('a dialog says why it cannot be confirmed, until it can', { skip: NO_BROWSE
     .setInputFiles({ name: 'a', mimeType: 'text/plain', buffer: Buffer.from('{"a:1":1}') });
   await reason.waitFor({ state: 'detached' });
 });
+
+test('the reason leaves the buttons of a dialog side by side', { skip: NO_BROWSER }, async (t) => {
+  const { page } = await openSharedConsole(t, { view: '#/schemas', browser });
+  await page.getByRole('button', { name: 'New schema' }).first().click();
+  await page.getByRole('dialog').locator('.reason').waitFor();
+  const [cancel, confirm] = await page.evaluate<number[]>(
+    `[...document.querySelectorAll('.dialog-actions button')].map((button) => button.offsetTop)`,
+  );
+  assert.equal(cancel, confirm);
+});
