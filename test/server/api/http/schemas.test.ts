@@ -85,7 +85,7 @@ test('a wrong prefix, mode, parameter or body is refused', async (t) => {
     ['/api/v1/schemas/a', { method: 'PUT', body: '5' }, 'invalid_schema'],
     [
       '/api/v1/schemas/a',
-      { method: 'PUT', body: '{}', headers: { ...JSON_BODY, 'If-Match': '"1"' } },
+      { method: 'PUT', body: '{}', headers: { ...JSON_BODY, 'If-Match': 'one' } },
       'invalid_request',
     ],
     [
