@@ -69,6 +69,8 @@ async function generateOwn(name) {
   edit(script, / && \$Object\.hasOwnProperty\.call\(message, "[\w$]+"\)/g, '');
   // The members of a oneof exclude each other, so an encoder need not look for the others after the first.
   if (name === 'client') edit(script, /(?<=\n +Response\.encode = )[^]*?return writer;/g, endAtFirstMember);
+  // A bundler spreads each call with such a comment over three lines, which adds up in the client's package.
+  edit(script, /\/\* id \d+, wireType \d =\*\//g, '');
   edit(types, 'import Long = require("long");\n', '');
 }
 
