@@ -2,7 +2,6 @@ import { decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
-import { isRefusalOfFormat1 } from './format-1-peer.js';
 import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type Purpose } from './handshake.js';
 import type { PeerHost } from './host.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
@@ -91,8 +90,7 @@ export class Dial implements SocketOwner {
       if (!frames.next()) return;
       const { hello, refusal } = decodePeerFrame(frames.bytes, frames.start, frames.end);
       if (refusal) {
-        if (isRefusalOfFormat1(refusal)) this.#host.warnings.format1Peer(this.#nodeId, this.#socket!.address);
-        else this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
+        this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
         this.#finish({ failure: refusal.text ?? 'refused' });
         if (refusal.code === 'removed') this.#host.listeners.onRemoved?.();
         if (refusal.code === 'split') this.#host.listeners.onSplit?.();

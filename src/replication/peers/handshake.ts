@@ -2,7 +2,6 @@ import type { Revision } from '../../base/times.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
 import { certifiesNode } from '../../ports/network.js';
-import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
 import { currentRun, lineageOf, type Lineage } from './lineage.js';
 import type { Refusal } from './refusal.js';
 
@@ -103,10 +102,6 @@ export function checkHello(
     };
   }
   const { versionMajor, versionMinor, clusterId, nodeId, incarnation, toNodeId, purpose } = hello;
-  if (versionMajor === FORMAT_1_MAJOR) {
-    const format1Node = (nodeId ?? '').slice(0, MAX_ID_CHARS);
-    return { code: 'version', text: format1Problem(`node ${format1Node}`), format1Node };
-  }
   if (versionMajor !== PEER_MAJOR) {
     const found = `${versionMajor ?? 0}.${versionMinor ?? 0}`;
     return { code: 'version', text: `expected peer protocol ${PEER_MAJOR}.x, found ${found}` };

@@ -74,9 +74,7 @@ export class IncomingLink implements SocketOwner, Flushable {
       reason: refusal.text,
     };
     const who = this.#peer?.nodeId ?? this.remoteHost;
-    const { warnings } = this.#host;
-    if (refusal.format1Node !== undefined) warnings.format1Peer(refusal.format1Node, fields.address);
-    else warnings.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');
+    this.#host.warnings.warn(`incoming ${who} ${refusal.code}`, fields, 'refused the connection of a peer');
     this.#host.counters.refusedConnections++;
     this.#socket.refuse(refusal);
   }

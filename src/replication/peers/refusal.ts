@@ -43,8 +43,6 @@ export type RefusalCode =
 export interface Refusal {
   readonly code: RefusalCode;
   readonly text: string;
-  /** The id of the refused node, if it has data format 1. It is not sent. */
-  readonly format1Node?: string;
 }
 
 /** The other end has ended a bulk stream on purpose. Any other failure of a stream may be temporary. */

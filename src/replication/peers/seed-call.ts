@@ -3,7 +3,6 @@ import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { decodeError } from '../../encoding/codec/client-protocol.js';
 import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 import type { Connection } from '../../ports/network.js';
-import { format1Problem, isRefusalOfFormat1 } from './format-1-peer.js';
 import { checkHello, helloFields, type PeerSelf, type PeerAddress } from './handshake.js';
 import type { PeerHost } from './host.js';
 import { DEFAULT_PEER_LIMITS } from './limits.js';
@@ -34,7 +33,7 @@ export async function callSeed<Request, Response>(
     const timer = clock.setTimer(timeoutMs, () => socket.destroy(`no response within ${timeoutMs} ms`));
     let isGreeted = false;
     const take = ({ hello, refusal, answers }: PeerFrameFields): void => {
-      if (refusal) socket.destroy(isRefusalOfFormat1(refusal) ? format1Problem('it') : (refusal.text ?? 'refused'));
+      if (refusal) socket.destroy(refusal.text ?? 'refused');
       const response = answers?.[0];
       if (response) {
         const body = (response.body ?? new Uint8Array(0)).slice();

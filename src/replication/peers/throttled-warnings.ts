@@ -1,6 +1,5 @@
 import type { Logger, LogFields } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
-import { format1Problem } from './format-1-peer.js';
 
 const REPEAT_MS = 60_000;
 const MAX_KINDS = 256;
@@ -13,19 +12,12 @@ export class ThrottledWarnings {
   readonly #logger: Pick<Logger, 'warn'>;
   readonly #clock: Clock;
   readonly #kinds = new Map<string, { loggedMs: number; heldBack: number }>();
-  readonly #format1Nodes = new Set<string>();
 
   constructor(logger: Pick<Logger, 'warn'>, clock: Clock) {
     this.#logger = logger;
     this.#clock = clock;
   }
 
-  /** Logs once per node, whichever end connected, because nothing changes until an operator acts. */
-  format1Peer(nodeId: string, address: string): void {
-    if (this.#format1Nodes.has(nodeId) || this.#format1Nodes.size >= MAX_KINDS) return;
-    this.#format1Nodes.add(nodeId);
-    this.#logger.warn({ peer: nodeId, address, code: 'version' }, format1Problem(`node ${nodeId}`));
-  }
 
   warn(kind: string, fields: LogFields, message: string): void {
     const nowMs = this.#clock.monotonicMs();

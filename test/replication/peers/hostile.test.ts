@@ -148,25 +148,6 @@ test('each reason is logged once a minute', async () => {
   await world.within(1000, () => world.a.warnings.length === 2);
 });
 
-test('a node of data format 1 is named once, with the remedy, whichever end calls', async () => {
-  const world = new SimPeers(19);
-  const refusal = encodePeerFields({ refusal: { code: 'version', text: 'expected peer protocol 1.x, found 2.6' } });
-  const calls = await callee(world, [refusal]);
-  const caller = await world.start('a');
-  await world.scheduler.runFor(130_000);
-  assert.ok(calls.length > 2);
-
-  const called = await HostileWorld.make(20);
-  for (let i = 0; i < 3; i++) {
-    const peer = await called.connect(hello({ versionMajor: 1 }));
-    await called.within(1000, () => peer.isClosed);
-    await called.scheduler.runFor(61_000);
-  }
-  for (const { warnings } of [caller, called.a]) {
-    assert.equal(warnings.length, 1);
-    assert.match(JSON.stringify(warnings), /node x runs release 0\.1\.0 with data format 1.*Stop all nodes/);
-  }
-});
 
 test('a newer minor version with unknown fields is accepted', async () => {
   const world = await HostileWorld.make(3);
