@@ -1,10 +1,22 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildCommit } from '../../bench/runner/commit-build.js';
-import { featuresOf, HIGHEST_VERSION, type Feature } from '../../src/base/versions.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { CairnClient } from '../../src/client/index.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import type { Release } from './releases.js';
+
+/** The cluster version from which a release has a feature that these tests use. */
+const FIRST_VERSIONS = {
+  indexes: 8,
+  feeds: 10,
+  'encrypted-backups': 11,
+  mirrors: 12,
+  etcd: 14,
+  splits: 16,
+  /** Today's build runs beside the release, and opens its directories without `--upgrade-data`. */
+  'rolling-upgrade': 20,
+} as const;
 
 /** A Cairn that can run: a release, or today's. */
 export interface Build {
@@ -30,8 +42,8 @@ export async function buildOf(release: Release): Promise<Build> {
   return { name: release.name, root, version: release.version, Client: client.CairnClient };
 }
 
-export function hasFeature({ version }: Pick<Build, 'version'>, feature: Feature): boolean {
-  return version !== null && featuresOf(version).has(feature);
+export function hasFeature({ version }: Pick<Build, 'version'>, feature: keyof typeof FIRST_VERSIONS): boolean {
+  return version !== null && version >= FIRST_VERSIONS[feature];
 }
 
 export function clientUrl(root: string): string {

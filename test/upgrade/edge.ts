@@ -7,6 +7,7 @@ import { until } from '../integration/data-directory.js';
 import { TODAY, type Build } from './builds.js';
 import { Nodes } from './nodes.js';
 import { LATER, storedOf, type State } from './stored-state.js';
+import { UPGRADE_DATA } from './upgrade-data.js';
 
 const PREFIX = 'table:';
 
@@ -54,7 +55,7 @@ async function withEdge(
   edge.clockShiftMs = source.clockShiftMs;
   edge.flags = ['--mirror-from', source.endpoints.join(), '--mirror-token-file', tokenFile, '--mirror-prefix', PREFIX];
   try {
-    await edge.start(build, ['n1']);
+    await edge.start(build, ['n1'], build === TODAY ? UPGRADE_DATA : []);
     await use(edge, tokenFile);
   } finally {
     await edge.close();

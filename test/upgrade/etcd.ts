@@ -1,95 +1,57 @@
-// The etcd keyspace needs cluster version 14. Until it is enabled, its keys are ordinary keys that users may own.
+// The etcd keyspace stores versions and leases beside its keys.
 import assert from 'node:assert/strict';
-import type { MirrorStatusJson } from '../../src/base/mirror-json.js';
-import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
-import type { CairnClient } from '../../src/client/index.js';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
 import { ALL_ETCD_KEYS } from '../../src/database/commands/etcd/layout.js';
 import { changes, LEASE, LIST, listed, type Listed } from '../cli/commands/etcd/keyspace-node.js';
-import { until } from '../integration/data-directory.js';
 import { TODAY, type Build } from './builds.js';
 import type { Nodes } from './nodes.js';
 
-const OWN_KEYS = ['state{etcd}', '{etcd}mine', 'leases{etcd}mine'];
-
-/** An enabled keyspace would reject the expiry and the reserved keys. */
-export async function writeOwnKeys(nodes: Nodes, old: Build): Promise<void> {
-  const puts = [...OWN_KEYS, 'a', 'b', 'c', 'd'].map((put) => ({ put, value: 1, ttlSeconds: 3600 }));
-  await nodes.client(old).batch(puts, { atomic: true });
-}
-
-/** The cluster runs today's build at the version of the release, which has written the keys of `writeOwnKeys`. */
-export async function upgradeAndEnable(nodes: Nodes, old: Build): Promise<Listed> {
-  const enable = async (): Promise<string> => {
-    const { status, body } = await nodes.call<{ detail?: string }>('management', 'POST', '/etcd/enable');
-    return `${status} ${body.detail}`;
-  };
-  assert.match(await enable(), /^501 .*cluster version 14.*`cairn cluster upgrade`/);
-  assert.equal((await nodes.ask<{ enabled: boolean }>('management', 'GET', '/etcd')).enabled, false);
-  await nodes.ask('management', 'POST', '/cluster/upgrade');
-  assert.match(await enable(), /^412 /);
-  const oldClient = nodes.client(old);
-  for (const key of OWN_KEYS) assert.ok((await oldClient.getRaw(key))?.expiresAt);
-  await writeOwnKeys(nodes, old);
-  for (const key of OWN_KEYS) {
-    assert.ok((await enable()).includes(`has "${key}"`));
-    await oldClient.delete(key);
-  }
-  assert.match(await enable(), /^200 /);
-
-  const client = nodes.client(TODAY);
-  await writeEtcd(client, { grant: { ID: LEASE, TTL: 3600 } });
-  await oldClient.put('{etcd}mine', 1);
-  await oldClient.put('{etcd}gone', 1);
-  await writeEtcd(client, changes({ mine: '2', gone: null, raw: '\xff' }, LEASE));
-  const keys = listed(await writeEtcd(client, LIST));
-  assert.deepEqual([Object.keys(keys), keys['mine']!.version], [['mine', 'raw'], 2]);
-  return keys;
-}
-
-export function untilStandbyIsRefused(standby: Nodes): Promise<void> {
-  return until('the standby names the remedy', async () => {
-    const { error = '' } = await standby.ask<MirrorStatusJson>('management', 'GET', '/mirror');
-    return /etcd keyspace.*`cairn cluster upgrade`/.test(error);
-  });
-}
-
-export async function checkKeyspace(nodes: Nodes, expected: Listed): Promise<void> {
-  assert.deepEqual(listed(await writeEtcd(nodes.client(TODAY), LIST)), expected);
-}
+type Write = (write: Parameters<typeof writeEtcd>[1]) => ReturnType<typeof writeEtcd>;
 
 /** Like `Listed`, but JSON can hold its lease ids. */
 export type EtcdKeys = Record<string, Omit<Listed[string], 'lease'> & { readonly lease: string }>;
 
-export async function enableWithLease(nodes: Nodes): Promise<void> {
+export async function enableWithLease(nodes: Nodes, build: Build): Promise<void> {
   await nodes.ask('management', 'POST', '/etcd/enable');
-  await writeEtcd(nodes.client(TODAY), { grant: { ID: LEASE, TTL: 86_400 } });
+  const write = await writerOf(nodes, build);
+  await write({ grant: { ID: LEASE, TTL: 86_400 } });
 }
 
 /** Each call also raises the version of the key `shared`. Resolves with all keys. */
-export async function writeEtcdKeys(nodes: Nodes, prefix: string): Promise<EtcdKeys> {
-  const client = nodes.client(TODAY);
+export async function writeEtcdKeys(nodes: Nodes, build: Build, prefix: string): Promise<EtcdKeys> {
+  const write = await writerOf(nodes, build);
   const [leased, freed, gone] = [`${prefix}leased`, `${prefix}freed`, `${prefix}gone`];
-  await writeEtcd(client, changes({ [leased]: '{"a":1}', [freed]: '1', [gone]: '1' }, LEASE));
-  await writeEtcd(client, changes({ [freed]: '\xff\0', [gone]: null, shared: prefix }));
-  return readEtcdKeys(client);
+  await write(changes({ [leased]: '{"a":1}', [freed]: '1', [gone]: '1' }, LEASE));
+  await write(changes({ [freed]: '\xff\0', [gone]: null, shared: prefix }));
+  return readEtcdKeys(write);
 }
 
 export async function checkEtcdKeys(nodes: Nodes, expected: EtcdKeys): Promise<void> {
-  assert.deepEqual(await readEtcdKeys(nodes.client(TODAY)), expected);
+  assert.deepEqual(await readEtcdKeys(await writerOf(nodes, TODAY)), expected);
 }
 
 /** Revoking the lease must delete exactly its keys. This changes the data, so it is the last check of these nodes. */
 export async function checkLeaseRevocation(nodes: Nodes, expected: EtcdKeys): Promise<void> {
   await checkEtcdKeys(nodes, expected);
-  const client = nodes.client(TODAY);
-  await writeEtcd(client, changes({ shared: 'new' }));
-  await writeEtcd(client, { revoke: { ID: LEASE }, writable: [ALL_ETCD_KEYS] });
-  const remaining = await readEtcdKeys(client);
+  const write = await writerOf(nodes, TODAY);
+  await write(changes({ shared: 'new' }));
+  await write({ revoke: { ID: LEASE }, writable: [ALL_ETCD_KEYS] });
+  const remaining = await readEtcdKeys(write);
   assert.deepEqual(Object.keys(remaining), ['log:freed', 'shared', 'table:freed']);
   assert.deepEqual(remaining['shared'], { ...expected['shared'], value: 'new', version: 3 });
 }
 
-async function readEtcdKeys(client: CairnClient): Promise<EtcdKeys> {
-  const entries = Object.entries(listed(await writeEtcd(client, LIST)));
+async function readEtcdKeys(write: Write): Promise<EtcdKeys> {
+  const entries = Object.entries(listed(await write(LIST)));
   return Object.fromEntries(entries.map(([key, fields]) => [key, { ...fields, lease: String(fields.lease) }]));
+}
+
+/** Uses the build's own code, because today's client refuses the nodes of early releases. */
+async function writerOf(nodes: Nodes, build: Build): Promise<Write> {
+  const url = pathToFileURL(join(build.root, 'dist/src/cli/commands/etcd/keyspace-calls.js'));
+  const calls = (await import(url.href)) as { writeEtcd: typeof writeEtcd };
+  const client = nodes.client(build);
+  return (write) => calls.writeEtcd(client, write);
 }

@@ -75,12 +75,6 @@ export class RunningFeeds {
     }
   }
 
-  /** A node of an earlier release would write to S3 without the encryption. */
-  async checkSseIsRefused(): Promise<void> {
-    const body = { prefix: '', sink: { type: 'files', address: 's3://not-allowed/lake', sse: 'AES256' } };
-    assert.equal((await this.#nodes.call('management', 'PUT', '/feeds/sse', { body })).status, 501);
-  }
-
   async write(): Promise<void> {
     const key = `${LATER}feed:${this.#keys.length}`;
     await this.#nodes.ask('http', 'PUT', `/kv/${key}`, { body: { value: 1 } });
@@ -99,12 +93,4 @@ export class RunningFeeds {
     const batches = names.filter((name) => name.endsWith('.ndjson.gz'));
     return batches.map((name) => gunzipSync(fs.readFileSync(join(this.#folder, name))).toString());
   }
-}
-
-/** A node of a release would neither run a feed, nor place replicas by zones. */
-export async function checkFeedsAndZonesBeforeUpgrade(nodes: Nodes, node: string): Promise<void> {
-  const body = { prefix: PREFIX, sink: { type: 'files', address: nodes.folder } };
-  assert.equal((await nodes.call('management', 'PUT', PATH, { node, body })).status, 501);
-  const zone = await nodes.call('management', 'PUT', '/cluster/leader-zone', { node, body: { zone: 'a' } });
-  assert.equal(zone.status, 501);
 }

@@ -6,9 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { revisionToMs } from '../../src/base/times.js';
+import { LOWEST_VERSION } from '../../src/base/versions.js';
 import { startReceiver } from '../platform/sinks/receiver.js';
 import { projectRoot } from '../tidy/source-tree.js';
-import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
+import { buildOf, hasFeature, TODAY } from './builds.js';
 import { checkBackup, checkData } from './check-data.js';
 import { checkEdge, hasEdge } from './edge.js';
 import { keyFlags, segmentText } from './encryption.js';
@@ -17,11 +18,13 @@ import { checkFeed } from './feeds.js';
 import { Nodes, nodesOf } from './nodes.js';
 import { RELEASES, type Release } from './releases.js';
 import { newestRevision } from './stored-state.js';
-import { writeData, type WriteOptions, type Written } from './write-data.js';
+import { checkNeedsUpgrade, identityOf, UPGRADE_DATA } from './upgrade-data.js';
+import { writeData, type Written } from './write-data.js';
 
 const FOLDER = join(projectRoot(), 'test/fixtures');
 const END = '.tar.gz';
 const SPLIT_SUFFIX = '-split';
+const MAX_ATTEMPTS = 10;
 /** Tokens, locks, history and idempotency keys are all alive so long after they were written. */
 const AGE_MS = 3_600_000;
 
@@ -31,26 +34,24 @@ export function fixturesOf(build: Pick<Release, 'version' | 'fixture'>): string[
   return hasFeature(build, 'splits') ? [name, name + SPLIT_SUFFIX] : [name];
 }
 
-/** Those that are there, and those that must be there. */
+/** The archives of single nodes: those that are there, and those that must be there. */
 export function fixtureNames(): string[] {
-  const files = fs.readdirSync(FOLDER).filter((file) => file.endsWith(END));
+  const files = fs.readdirSync(FOLDER).filter((file) => file.endsWith(END) && !file.startsWith('cluster-'));
   const names = [...files.map((file) => file.slice(0, -END.length)), ...[...RELEASES, TODAY].flatMap(fixturesOf)];
   return [...new Set(names)].sort();
 }
 
 /** Opens the directory and restores the backup with today's build. */
 export async function checkFixture(t: TestContext, name: string): Promise<void> {
-  const archive = join(FOLDER, name + END);
-  assert.ok(fs.existsSync(archive), `expected ${archive}; \`npm run fixtures -- ${name}\` makes it`);
   const nodes = await nodesOf(t, ['n1']);
-  execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', nodes.folder]);
-  const written = JSON.parse(fs.readFileSync(join(nodes.folder, 'written.json'), 'utf8')) as Written;
-  nodes.clockShiftMs = Math.round(revisionToMs(newestRevision(written.state))) + AGE_MS - Date.now();
+  const written = unpackFixture<Written>(name, nodes);
   if (name.endsWith(SPLIT_SUFFIX)) nodes.partitions = null;
   nodes.token = written.features?.users.adminToken ?? '';
   const receiver = await startReceiver(t);
   nodes.flags = ['--feed-allow', receiver.url, ...keyFlags('--encryption-key-file', nodes.folder)];
-  await nodes.start(TODAY, ['n1']);
+  const isRefused = (identityOf(nodes, 'n1').clusterVersion ?? 0) < LOWEST_VERSION;
+  if (isRefused) await checkNeedsUpgrade(nodes, 'n1');
+  await nodes.start(TODAY, ['n1'], isRefused ? UPGRADE_DATA : []);
   await checkData(nodes, written);
   if (written.features === undefined) return;
   if (written.features.feedSecret !== undefined) {
@@ -66,6 +67,39 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
   if (etcdKeys !== undefined) await checkLeaseRevocation(nodes, etcdKeys);
 }
 
+/** Fills the folder of `nodes` and sets their clock. Returns what the archive says that they store. */
+export function unpackFixture<T extends Pick<Written, 'state'>>(name: string, nodes: Nodes): T {
+  const archive = join(FOLDER, name + END);
+  assert.ok(fs.existsSync(archive), `expected ${archive}; \`npm run fixtures -- ${name}\` makes it`);
+  execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', nodes.folder]);
+  const written = JSON.parse(fs.readFileSync(join(nodes.folder, 'written.json'), 'utf8')) as T;
+  nodes.clockShiftMs = Math.round(revisionToMs(newestRevision(written.state))) + AGE_MS - Date.now();
+  return written;
+}
+
+/** Writes an archive, and returns its file. `write` leaves the nodes stopped, and resolves with null to try again. */
+export async function packFixture(
+  name: string,
+  founders: readonly string[],
+  write: (nodes: Nodes) => Promise<object | null>,
+): Promise<string> {
+  const archive = join(FOLDER, name + END);
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const nodes = await Nodes.claim(fs.mkdtempSync(join(tmpdir(), 'cairn-fixture-')), founders);
+    try {
+      const written = await write(nodes);
+      if (written === null) continue;
+      fs.writeFileSync(join(nodes.folder, 'written.json'), JSON.stringify(written, null, 1));
+      execFileSync('tar', ['-czf', archive, '-C', nodes.folder, ...fs.readdirSync(nodes.folder)]);
+      return archive;
+    } finally {
+      await nodes.close();
+      fs.rmSync(nodes.folder, { recursive: true });
+    }
+  }
+  assert.fail(`the kill of the nodes of ${name} missed its moment in ${MAX_ATTEMPTS} attempts`);
+}
+
 /** The first release that has the version writes the fixture, or else today's build. Returns its file. */
 export async function makeFixture(name: string): Promise<string> {
   const release = RELEASES.find((one) => fixturesOf(one).includes(name));
@@ -74,24 +108,10 @@ export async function makeFixture(name: string): Promise<string> {
     `expected a release that writes ${name}, found none`,
   );
   const build = release === undefined ? TODAY : await buildOf(release);
-  const archive = join(FOLDER, name + END);
-  const options = { splits: name.endsWith(SPLIT_SUFFIX) };
-  for (let attempt = 0; attempt < 10; attempt++) if (await writeArchive(build, archive, options)) return archive;
-  assert.fail('expected that a kill leaves the lock of a transaction open, found none in ten attempts');
-}
-
-async function writeArchive(build: Build, archive: string, options: WriteOptions): Promise<boolean> {
-  const nodes = await Nodes.claim(fs.mkdtempSync(join(tmpdir(), 'cairn-fixture-')), ['n1']);
-  try {
-    const written = await writeData(nodes, build, ['n1'], options);
-    if (written.features !== undefined && !hasOpenLock(nodes.directory('n1'))) return false;
-    fs.writeFileSync(join(nodes.folder, 'written.json'), JSON.stringify(written, null, 1));
-    execFileSync('tar', ['-czf', archive, '-C', nodes.folder, ...fs.readdirSync(nodes.folder)]);
-    return true;
-  } finally {
-    await nodes.close();
-    fs.rmSync(nodes.folder, { recursive: true });
-  }
+  return packFixture(name, ['n1'], async (nodes) => {
+    const written = await writeData(nodes, build, ['n1'], { splits: name.endsWith(SPLIT_SUFFIX) });
+    return written.features === undefined || hasOpenLock(nodes.directory('n1')) ? written : null;
+  });
 }
 
 /** The log has the key of a lock's row once when it is taken, and once more when it ends. */

@@ -55,18 +55,6 @@ export async function checkIndexes(nodes: Nodes, prefix: string): Promise<void> 
   }
 }
 
-/** A node of a release would skip the rows of an index, and the filter of a query. `node` has all partitions. */
-export async function checkQueriesBeforeUpgrade(nodes: Nodes, node: string): Promise<void> {
-  const index = await nodes.call('http', 'PUT', '/indexes/early', { node, body: { prefix: 'log:', fields: ['a'] } });
-  assert.equal(index.status, 501);
-  const body = { prefix: 'log:', filter: { name: 'Zoë' } };
-  const page = (await nodes.ask('http', 'POST', '/query', { node, body })) as QueryPageJson<{ key: string }>;
-  assert.deepEqual(
-    page.items.map(({ key }) => key),
-    ['log:object'],
-  );
-}
-
 function nameOf(prefix: string, name: string): string {
   return `${prefix.replace(':', '-')}${name}`;
 }

@@ -9,14 +9,15 @@ import { NoBuildError } from '../../bench/runner/commit-build.js';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData, checkState } from './check-data.js';
 import { checkFixture, fixturesOf } from './fixtures.js';
+import { forgetNode } from './forgotten-node.js';
 import { mirrorAcrossBuilds, replaceStandby } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
-import { runOldClient, runOldCommand } from './old-programs.js';
 import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
-import { rollUnderLoad } from './rolling-upgrade.js';
+import { rollOverBridge, rollUnderLoad } from './rolling-upgrade.js';
 import { continueRunAcrossUpgrade } from './run-ids.js';
 import { keepStoredPatterns } from './stored-patterns.js';
+import { checkNeedsUpgrade, UPGRADE_DATA } from './upgrade-data.js';
 import { writeData, type WriteOptions, type Written } from './write-data.js';
 
 /** It ends a run that hangs. */
@@ -27,8 +28,10 @@ setTimeout(() => {
 }, LIMIT_MS).unref();
 
 const chosen = process.argv.slice(2);
-/** A run without arguments skips these tests. It rolls only one cluster: that of the newest release, after a split. */
+/** A run without arguments skips these tests, because the fixtures cover the data of every release. */
 const ON_REQUEST: TestOptions = { skip: chosen.length === 0 && 'run `npm run test:upgrade -- all`' };
+/** The last release that runs the cluster versions below 20, and can raise them while it serves. */
+const BRIDGE = RELEASES.find(({ name }) => name === '0.11.0')!;
 const releases = RELEASES.filter(
   ({ name, commit }) =>
     chosen.length === 0 || chosen.includes('all') || chosen.some((word) => word === name || commit.startsWith(word)),
@@ -38,36 +41,37 @@ assert.ok(
   `expected some of ${RELEASES.map(({ name }) => name).join(', ')}, found ${chosen.join(', ')}`,
 );
 const builds = await Promise.all(releases.map(buildOrSayWhyNot));
+const bridge = await buildOrSayWhyNot(BRIDGE);
 
 // Nodes mostly wait, for elections and backups. So clusters run side by side, the longest first.
 describe('releases', { concurrency: 4 }, () => {
   const built = builds.filter((build) => build !== null).reverse();
-  const withSplits = built.filter((build) => hasFeature(build, 'splits'));
-  for (const old of withSplits) {
-    test(`three nodes of ${old.name} that have split`, slowTestOptions(old), (t) =>
+  const rolling = built.filter((build) => hasFeature(build, 'rolling-upgrade'));
+  const early = built.filter((build) => !rolling.includes(build));
+  for (const old of rolling) {
+    test(`three nodes of ${old.name} that have split`, newestOf(rolling, old), (t) =>
       upgradeThree(t, old, { splits: true }),
     );
+    test(`three nodes of ${old.name}`, ON_REQUEST, (t) => upgradeThree(t, old));
   }
-  for (const old of built) test(`three nodes of ${old.name}`, ON_REQUEST, (t) => upgradeThree(t, old));
-  for (const old of withSplits) {
-    test(`one node of ${old.name} that has split`, slowTestOptions(old), (t) => upgradeOne(t, old, { splits: true }));
+  for (const old of early) test(`three nodes of ${old.name}`, newestOf(early, old), (t) => upgradeThree(t, old));
+  for (const old of early.filter((build) => build.version !== null)) {
+    test(`a forgotten node of ${old.name} neither joins nor harms`, newestOf(early, old), (t) => forgetNode(t, old));
   }
-  for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
-  for (const old of built.filter((build) => build.version !== null)) {
-    const title = `rule founders-agree-on-the-count: ${old.name} and today's build found a cluster`;
-    test(title, slowTestOptions(old), (t) => foundWithMixedReleases(t, old));
+  for (const old of built.filter((build) => hasFeature(build, 'splits'))) {
+    test(`one node of ${old.name} that has split`, newestOf(rolling, old), (t) => upgradeOne(t, old, { splits: true }));
   }
-  for (const old of built.filter((build) => hasFeature(build, 'mirrors'))) {
-    test(`mirrors between ${old.name} and today's build`, slowTestOptions(old), (t) => mirrorAcrossBuilds(t, old));
-    test(`a standby that can grow replaces a standby of ${old.name}`, slowTestOptions(old), (t) =>
-      replaceStandby(t, old),
+  for (const old of built) {
+    test(`one node of ${old.name}`, rolling.includes(old) ? {} : ON_REQUEST, (t) => upgradeOne(t, old));
+  }
+  for (const old of rolling) {
+    const options = newestOf(rolling, old);
+    test(`rule founders-agree-on-the-count: ${old.name} and today's build found a cluster`, options, (t) =>
+      foundWithMixedReleases(t, old),
     );
-  }
-  // Run ids came with the release of version 18.
-  for (const old of built.filter((build) => (build.version ?? 0) >= 18)) {
-    test(`a run id of ${old.name} patches each key once`, slowTestOptions(old), (t) =>
-      continueRunAcrossUpgrade(t, old),
-    );
+    test(`mirrors between ${old.name} and today's build`, options, (t) => mirrorAcrossBuilds(t, old));
+    test(`a standby that can grow replaces a standby of ${old.name}`, options, (t) => replaceStandby(t, old));
+    test(`a run id of ${old.name} patches each key once`, options, (t) => continueRunAcrossUpgrade(t, old));
   }
   for (const old of built.filter(({ name }) => name === '0.11.0')) {
     test(`the stored patterns and bounds of ${old.name} keep their meaning`, (t) => keepStoredPatterns(t, old));
@@ -79,9 +83,9 @@ describe('releases', { concurrency: 4 }, () => {
   }
 });
 
-/** By default only the newest release gets these tests, so each earlier release adds only one node to the run. */
-function slowTestOptions({ name }: Build): TestOptions {
-  return name === RELEASES.at(-1)!.name ? {} : ON_REQUEST;
+/** A run without arguments has the test only for the first of `newestFirst`. */
+function newestOf(newestFirst: readonly Build[], old: Build): TestOptions {
+  return old === newestFirst[0] ? {} : ON_REQUEST;
 }
 
 async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
@@ -99,16 +103,11 @@ async function upgradeOne(t: TestContext, old: Build, options: WriteOptions = {}
   if (hasFeature(old, 'splits')) nodes.partitions = null;
   const written = await writeData(nodes, old, ['n1'], options);
   await openAfterKillAndStop(t, nodes, ['n1'], old, written);
-  if (old.version === null) return;
-  await t.test('the old client works with the new node', () => runOldClient(nodes, old));
-  // Each command starts a process, so the commands run with only one layout.
-  if (!options.splits) await t.test('the old command works with the new node', () => runOldCommand(nodes, old));
   if (written.features === undefined) return;
-  await t.test('the old backup is restored into the default layout, where the old client works', async (t) => {
+  await t.test('the old backup is restored into the default layout', async (t) => {
     const restored = await nodesOf(t, ['n1']);
     restored.partitions = null;
     await checkBackup(restored, join(nodes.folder, 'backup'), written);
-    await runOldClient(restored, old);
   });
 }
 
@@ -122,11 +121,17 @@ async function upgradeThree(t: TestContext, old: Build, options: WriteOptions = 
   if (old.version === null) return await openAfterKillAndStop(t, nodes, names, old, written);
   const putBackKilled = keepCopy(t, nodes);
   await t.test('the data opens after kill -9', () => openToday(nodes, names, old, written));
-  // Its first round opens each directory after a stop.
-  await t.test('rule nothing-new-before-the-version: they roll forward, back and forward under load', async (t) => {
-    await putBackKilled();
-    await rollUnderLoad(t, nodes, names, old, written);
-  });
+  await putBackKilled();
+  if (hasFeature(old, 'rolling-upgrade')) {
+    // Its first round opens each directory after a stop.
+    await t.test('rule nothing-new-before-the-version: they roll forward, back and forward under load', (t) =>
+      rollUnderLoad(t, nodes, names, old, written),
+    );
+  } else if (bridge !== null) {
+    await t.test(`they roll to ${bridge.name}, raise their version, and roll to today's build under load`, (t) =>
+      rollOverBridge(t, nodes, names, { old, bridge }, written),
+    );
+  }
 }
 
 /** Takes killed nodes, and leaves them running today's build. */
@@ -147,7 +152,9 @@ async function openAfterKillAndStop(
 }
 
 async function openToday(nodes: Nodes, names: readonly string[], old: Build, written: Written): Promise<void> {
-  await nodes.start(TODAY, names);
+  const isRefused = !hasFeature(old, 'rolling-upgrade');
+  if (isRefused) await checkNeedsUpgrade(nodes, names[0]!);
+  await nodes.start(TODAY, names, isRefused ? UPGRADE_DATA : []);
   await checkData(nodes, written);
   await checkState(nodes.client(old), written);
 }

@@ -4,16 +4,8 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { until } from '../integration/data-directory.js';
-import { hasFeature, TODAY, type Build } from './builds.js';
-import {
-  checkKeyspace,
-  checkLeaseRevocation,
-  enableWithLease,
-  untilStandbyIsRefused,
-  upgradeAndEnable,
-  writeEtcdKeys,
-  writeOwnKeys,
-} from './etcd.js';
+import { TODAY, type Build } from './builds.js';
+import { checkLeaseRevocation, enableWithLease, writeEtcdKeys } from './etcd.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
 const NODE = ['n1'];
@@ -30,13 +22,8 @@ export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<vo
   // Only a cluster that has data stays the source with the flags of a standby.
   await oldSite.start(old, NODE);
   await oldSite.client(old).put(`${PREFIX}first`, 1, { ttlSeconds: 3600 });
-  const hasEtcd = hasFeature(old, 'etcd');
-  if (hasEtcd) {
-    await enableWithLease(oldSite);
-    await writeEtcdKeys(oldSite, 'table:');
-  } else {
-    await writeOwnKeys(oldSite, old);
-  }
+  await enableWithLease(oldSite, old);
+  await writeEtcdKeys(oldSite, old, 'table:');
   await oldSite.stop('SIGTERM');
   oldSite.flags = ['--standby', 'old', '--mirror-from', newAddress];
   await oldSite.start(old, NODE);
@@ -68,26 +55,8 @@ export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<vo
     await Promise.all([restart(oldSite, TODAY), restart(oldEdge, TODAY)]);
     await checkFollowing(newSite, [oldSite, oldEdge, newEdge]);
   });
-  if (hasEtcd) {
-    return await t.test('the etcd keys and their lease have survived the promotions', async () => {
-      await checkLeaseRevocation(newSite, await writeEtcdKeys(newSite, 'log:'));
-    });
-  }
-  await t.test('the etcd keyspace needs the upgrade; an old edge follows it, and an old standby waits', async (t) => {
-    await promote(oldSite);
-    const standby = await nodesOf(t, NODE);
-    standby.flags = ['--standby', 'third', '--mirror-from', oldAddress];
-    await Promise.all([standby.start(old, NODE), restart(oldEdge, old)]);
-    const keys = await upgradeAndEnable(oldSite, old);
-    await checkFollowing(oldSite, [newSite, oldEdge, newEdge]);
-    const expected = await itemsOf(oldSite, 'linearizable', ETCD_PREFIX);
-    for (const edge of [oldEdge, newEdge]) assert.deepEqual(await itemsOf(edge, 'stale', ETCD_PREFIX), expected);
-    await untilStandbyIsRefused(standby);
-    await restart(standby, TODAY);
-    await untilStandbyIsRefused(standby);
-    await standby.ask('management', 'POST', '/cluster/upgrade');
-    await promote(standby);
-    await checkKeyspace(standby, keys);
+  await t.test('the etcd keys and their lease have survived the promotions', async () => {
+    await checkLeaseRevocation(newSite, await writeEtcdKeys(newSite, TODAY, 'log:'));
   });
 }
 
@@ -138,7 +107,7 @@ async function checkFollowing(source: Nodes, mirrors: readonly Nodes[]): Promise
   }
 }
 
-async function itemsOf(nodes: Nodes, consistency: string, prefix = PREFIX): Promise<unknown[]> {
-  const path = `/kv/range?prefix=${encodeURIComponent(prefix)}&consistency=${consistency}`;
+async function itemsOf(nodes: Nodes, consistency: string): Promise<unknown[]> {
+  const path = `/kv/range?prefix=${encodeURIComponent(PREFIX)}&consistency=${consistency}`;
   return (await nodes.ask<{ items: unknown[] }>('http', 'GET', path)).items;
 }

@@ -5,12 +5,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { LaunchedProcess, type Ended } from '../../bench/runner/launched-process.js';
 import { Loopback } from '../../bench/runner/loopback.js';
 import type { CairnClient } from '../../src/client/index.js';
-import { afterwards, TIMEOUT_MS, temporaryDirectory } from '../integration/data-directory.js';
+import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
 import '../platform/backup/no-aws.js';
 import type { Build } from './builds.js';
 
 const PORTS = ['http', 'management', 'client', 'peer'] as const;
-const MAX_NODES = 4;
+const MAX_NODES = 6;
 const FLAGS = [
   ['--log-segment-size-mb', '18'],
   ['--memtable-size-mb', '4'],
@@ -43,7 +43,7 @@ export interface Reply<T> {
 }
 
 /**
- * The real nodes n1 to n4 of one cluster, each of any build. A node keeps its ports when it starts
+ * The real nodes n1 to n6 of one cluster, each of any build. A node keeps its ports when it starts
  * again, so clients find it as they would in production.
  */
 export class Nodes {
@@ -94,10 +94,23 @@ export class Nodes {
     return join(this.folder, name);
   }
 
-  /** Resolves when all of them are ready. */
-  async start(build: Build, names: readonly string[]): Promise<void> {
-    for (const name of names) this.#running.set(name, this.#spawn(this.#serve(build, name)));
+  /** Resolves when all of them are ready. Only these processes get `flags`. */
+  async start(build: Build, names: readonly string[], flags: readonly string[] = []): Promise<void> {
+    this.launch(build, names, flags);
     await Promise.all(names.map((name) => this.#ready(build, name)));
+  }
+
+  /** Starts nodes that may never get ready. */
+  launch(build: Build, names: readonly string[], flags: readonly string[] = []): void {
+    for (const name of names) this.#running.set(name, this.#spawn([...this.#serve(build, name), ...flags]));
+  }
+
+  untilAlive(name: string): Promise<void> {
+    return this.#untilPasses(name, '/livez');
+  }
+
+  untilCaughtUp(name: string): Promise<void> {
+    return this.#untilPasses(name, '/readyz?caughtUp');
   }
 
   /** For a node that must not start. If the node starts, it is ended after the timeout. */
@@ -207,6 +220,11 @@ export class Nodes {
       const { code, out, err } = await ended;
       assert.fail(`${name} of ${build.name} did not get ready (${text}). Exit code ${code}:\n${out}${err}`);
     }
+  }
+
+  #untilPasses(name: string, probe: string): Promise<void> {
+    const url = `http://${this.#address(name, 'management')}${probe}`;
+    return until(`${name} passes ${probe}`, async () => (await answerTo(url))[0] === 200);
   }
 
   #port(name: string, port: (typeof PORTS)[number]): number {

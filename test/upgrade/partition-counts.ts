@@ -5,7 +5,7 @@ import { until } from '../integration/data-directory.js';
 import { hasFeature, TODAY, type Build } from './builds.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
-const EARLIER_DEFAULT = 64;
+const PARTITIONS_OF_SIX = 16;
 
 export type Layout = Pick<SplitStatus, 'partitions' | 'automatic'>;
 
@@ -25,13 +25,9 @@ export async function splitInto(nodes: Nodes, partitions: number): Promise<void>
   });
 }
 
-/**
- * Doubles the partitions of a cluster that a release has founded, and returns the new layout. `before` is undefined if
- * the release has no splits.
- */
-export async function doublePartitions(nodes: Nodes, before: Layout | undefined): Promise<Layout> {
-  const { partitions, automatic } = before ?? { partitions: nodes.partitions ?? EARLIER_DEFAULT, automatic: false };
-  assert.deepEqual(await readLayout(nodes), { partitions, automatic });
+/** Doubles the partitions, and returns the new layout. */
+export async function doublePartitions(nodes: Nodes): Promise<Layout> {
+  const { partitions, automatic } = await readLayout(nodes);
   await splitInto(nodes, 2 * partitions);
   return { partitions: 2 * partitions, automatic };
 }
@@ -46,16 +42,13 @@ export async function withoutAutomaticSplits(nodes: Nodes, build: Build, work: (
 
 /** No founder has `--partitions`, and the founders of today's build have chosen their count before the release starts. */
 export async function foundWithMixedReleases(t: TestContext, old: Build): Promise<void> {
-  // Six is the lowest number of founders for which release 0.5.0 computes another count.
-  const { founders, own, adopted } = hasFeature(old, 'splits')
-    ? { founders: ['n1', 'n2', 'n4', 'n5', 'n6'], own: 16, adopted: hasFeature(old, 'levelling') ? 16 : 8 }
-    : { founders: ['n1', 'n2'], own: 1, adopted: EARLIER_DEFAULT };
+  const founders = ['n1', 'n2', 'n4', 'n5', 'n6'];
   const nodes = await nodesOf(t, [...founders, 'n3'].sort());
   nodes.partitions = null;
   const started = nodes.start(TODAY, founders);
-  for (const node of founders) assert.equal(await partitionsOf(nodes, node), own);
+  for (const node of founders) assert.equal(await partitionsOf(nodes, node), PARTITIONS_OF_SIX);
   await Promise.all([started, nodes.start(old, ['n3'])]);
-  for (const node of nodes.names) assert.equal(await partitionsOf(nodes, node), adopted);
+  for (const node of nodes.names) assert.equal(await partitionsOf(nodes, node), PARTITIONS_OF_SIX);
   const keys = Array.from({ length: 100 }, (_, i) => `key:${i}`);
   const writer = nodes.client(TODAY, '', [nodes.endpointOf('n1')]);
   await Promise.all(keys.map((key) => writer.put(key, key)));

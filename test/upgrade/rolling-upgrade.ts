@@ -1,25 +1,24 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { afterwards, listing, until } from '../integration/data-directory.js';
+import { afterwards, listing } from '../integration/data-directory.js';
 import { assertRestored, backUpTo, restore, startBackup } from './backups.js';
-import { hasFeature, TODAY, type Build } from './builds.js';
+import { TODAY, type Build } from './builds.js';
 import { checkData } from './check-data.js';
 import { CheckedLoad } from './checked-load.js';
 import { FIXTURE_KEY_NAME } from './encryption.js';
 import { checkLeaseRevocation } from './etcd.js';
-import { checkFeedsAndZonesBeforeUpgrade, RunningFeeds } from './feeds.js';
-import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
+import { RunningFeeds } from './feeds.js';
+import { checkIndexes, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
-import { checkQueryOptionsInMixedCluster, checkReleaseRejectsQueryOptions } from './query-options.js';
 import { doublePartitions } from './partition-counts.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
-import { checkWebCallsBeforeUpgrade } from './web-calls.js';
+import { checkNeedsUpgrade, untilVersion } from './upgrade-data.js';
 import type { Written } from './write-data.js';
 
 /**
  * Starts the stopped nodes of a release, and takes them to today's build, back, and forward for good.
- * Then their partitions split. A backup runs all the time, and so do feeds if the release has them.
+ * Then their partitions split. A backup runs all the time, and so do feeds.
  */
 export async function rollUnderLoad(
   t: TestContext,
@@ -28,15 +27,11 @@ export async function rollUnderLoad(
   old: Build,
   written: Written,
 ): Promise<void> {
-  const feeds = hasFeature(old, 'feeds') ? await RunningFeeds.allow(t, nodes) : null;
+  const feeds = await RunningFeeds.allow(t, nodes);
   await nodes.start(old, names);
-  const lacksQueryOptions = !hasFeature(old, 'projections');
-  if (lacksQueryOptions) await checkReleaseRejectsQueryOptions(nodes);
-  const lacksWebCalls = hasFeature(old, 'queries') && !hasFeature(old, 'expiring-increments');
-  if (lacksWebCalls) await checkWebCallsBeforeUpgrade(nodes, false);
-  await feeds?.create();
+  await feeds.create();
   const backup = join(nodes.folder, 'backup');
-  await startBackup(nodes, backup, hasFeature(old, 'encrypted-backups') ? FIXTURE_KEY_NAME : undefined);
+  await startBackup(nodes, backup, FIXTURE_KEY_NAME);
   const load = new CheckedLoad(nodes, [nodes.client(old), nodes.client(TODAY)], newestRevision(written.state));
   afterwards(t, () => load.close());
   const roll = async (build: Build, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> => {
@@ -44,13 +39,9 @@ export async function rollUnderLoad(
       await nodes.stop(signal, [name]);
       await nodes.start(build, [name]);
       await load.goesOn();
-      await feeds?.write();
-      if (build === TODAY && lacksQueryOptions && name === names[0]) await checkQueryOptionsInMixedCluster(nodes);
-      if (build === TODAY && lacksWebCalls && name === names[0]) await checkWebCallsBeforeUpgrade(nodes, true);
-      if (build === TODAY && !hasFeature(old, 'indexes')) await checkQueriesBeforeUpgrade(nodes, name);
-      if (build === TODAY && !hasFeature(old, 'zones')) await checkFeedsAndZonesBeforeUpgrade(nodes, name);
+      await feeds.write();
     }
-    await feeds?.checkDelivered();
+    await feeds.checkDelivered();
   };
   await load.goesOn();
   await roll(TODAY, 'SIGTERM');
@@ -60,16 +51,16 @@ export async function rollUnderLoad(
   await roll(old, 'SIGKILL');
   await checkData(nodes, written);
   await roll(TODAY, 'SIGTERM');
-  if (!hasFeature(old, 's3-encryption')) await feeds?.checkSseIsRefused();
-  await upgradeCluster(nodes, old, load);
+  await upgradeCluster(nodes, TODAY);
+  await load.goesOn();
   if (old.version !== TODAY.version) await checkRollbackIsRefused(nodes, old, load);
   await writeIndexes(nodes, nodes.client(TODAY), LATER);
-  const layout = await doublePartitions(nodes, written.layout);
+  const layout = await doublePartitions(nodes);
   await load.goesOn();
   await checkIndexes(nodes, LATER);
   await load.finish();
-  await feeds?.write();
-  await feeds?.checkDelivered();
+  await feeds.write();
+  await feeds.checkDelivered();
   await checkData(nodes, { ...written, layout });
 
   await backUpTo(nodes, load.lastRevision);
@@ -83,16 +74,47 @@ export async function rollUnderLoad(
   if (etcdKeys !== undefined) for (const each of [nodes, restored]) await checkLeaseRevocation(each, etcdKeys);
 }
 
-async function upgradeCluster(nodes: Nodes, old: Build, load: CheckedLoad): Promise<void> {
-  assert.equal(await clusterVersion(nodes), old.version);
+/**
+ * Takes the stopped nodes of a release below cluster version 20 to today's build without downtime: they roll to
+ * `bridge`, which raises the cluster version, and then roll again.
+ */
+export async function rollOverBridge(
+  t: TestContext,
+  nodes: Nodes,
+  names: readonly string[],
+  { old, bridge }: { readonly old: Build; readonly bridge: Build },
+  written: Written,
+): Promise<void> {
+  await nodes.start(old, names);
+  const load = new CheckedLoad(nodes, [nodes.client(old)], newestRevision(written.state));
+  afterwards(t, () => load.close());
+  const roll = async (build: Build): Promise<void> => {
+    for (const name of names) {
+      await nodes.stop('SIGTERM', [name]);
+      await nodes.start(build, [name]);
+      await load.goesOn();
+    }
+  };
+  await roll(bridge);
+  // The release of the nodes does not suffice. The cluster version decides.
+  await nodes.stop('SIGTERM', ['n1']);
+  await checkNeedsUpgrade(nodes, 'n1');
+  await nodes.start(bridge, ['n1']);
+  await upgradeCluster(nodes, bridge);
+  await roll(TODAY);
+  await load.finish();
+  await checkData(nodes, written);
+}
+
+/** `build` is the build of the nodes. */
+async function upgradeCluster(nodes: Nodes, build: Build): Promise<void> {
   // On a busy machine a node may not answer in time. The command is safe to repeat.
   for (let attempt = 1; ; attempt++) {
-    const { code, out, err } = await nodes.cairn(TODAY, ['cluster', 'upgrade', '--yes']);
+    const { code, out, err } = await nodes.cairn(build, ['cluster', 'upgrade', '--yes']);
     if (code === 0) break;
     assert.ok(attempt < 5, `cairn cluster upgrade: exit code ${code}: ${out}${err}`);
   }
-  await until('the cluster has the new version', async () => (await clusterVersion(nodes)) === TODAY.version);
-  await load.goesOn();
+  await untilVersion(nodes, build.version!);
 }
 
 async function checkRollbackIsRefused(nodes: Nodes, old: Build, load: CheckedLoad): Promise<void> {
@@ -105,8 +127,4 @@ async function checkRollbackIsRefused(nodes: Nodes, old: Build, load: CheckedLoa
   assert.deepEqual(listing(nodes.directory(name)), before);
   await nodes.start(TODAY, [name]);
   await load.goesOn();
-}
-
-async function clusterVersion(nodes: Nodes): Promise<number> {
-  return (await nodes.ask<{ clusterVersion: number }>('management', 'GET', '/cluster')).clusterVersion;
 }

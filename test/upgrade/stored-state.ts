@@ -22,9 +22,9 @@ export function storedOf({ bytes, contentType, revision, expiresAt }: RawEntry):
 }
 
 /** Without what was written LATER. */
-export async function readState(client: CairnClient): Promise<State> {
+export async function readState(client: CairnClient, options: { consistency?: 'stale' } = {}): Promise<State> {
   const state: Record<string, Stored> = {};
-  for await (const item of client.rangeRaw({ pageItems: 100 })) {
+  for await (const item of client.rangeRaw({ pageItems: 100, ...options })) {
     const key = latin1(item.keyBytes);
     if (!key.includes(LATER)) state[key] = storedOf(item);
   }

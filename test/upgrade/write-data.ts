@@ -55,7 +55,7 @@ export interface Features {
   readonly etcdKeys?: EtcdKeys;
 }
 
-interface Answered {
+export interface Answered {
   readonly method: string;
   readonly path: string;
   readonly key: string;
@@ -100,8 +100,8 @@ export async function writeData(
   const hasIndexes = hasFeature(build, 'indexes');
   if (hasIndexes) await writeIndexes(nodes, client, 'table:');
   const hasEtcd = hasFeature(build, 'etcd');
-  if (hasEtcd) await enableWithLease(nodes);
-  if (hasEtcd) await writeEtcdKeys(nodes, 'table:');
+  if (hasEtcd) await enableWithLease(nodes, build);
+  if (hasEtcd) await writeEtcdKeys(nodes, build, 'table:');
   if (!isAlone) await withoutAutomaticSplits(nodes, build, () => replaceNode(nodes, build));
   await flush(nodes);
   const hasBackup = isAlone && users !== null;
@@ -126,7 +126,7 @@ export async function writeData(
 
   await writeChanges(nodes, client, 'log:');
   if (hasIndexes) await writeIndexes(nodes, client, 'log:');
-  const etcdKeys = hasEtcd ? await writeEtcdKeys(nodes, 'log:') : null;
+  const etcdKeys = hasEtcd ? await writeEtcdKeys(nodes, build, 'log:') : null;
   if (hasFeed && hasFeature(build, 'mirrors')) await writeEdge(nodes, build);
   const held = await holdLocks(nodes, build);
   const schemas = await nodes.ask('http', 'GET', '/schemas');
@@ -170,7 +170,7 @@ async function surely<T>(write: () => Promise<T>): Promise<T> {
   }
 }
 
-async function writeValues(client: CairnClient, prefix: string): Promise<void> {
+export async function writeValues(client: CairnClient, prefix: string): Promise<void> {
   const json = { contentType: 'application/json' };
   const allBytes = Uint8Array.from({ length: 256 }, (_, i) => i);
   const writes = [
@@ -230,7 +230,7 @@ async function writeChanges(nodes: Nodes, client: CairnClient, prefix: string): 
   for (const write of answeredOf(prefix)) await send(nodes, write);
 }
 
-function answeredOf(prefix: string): Omit<Answered, 'answer'>[] {
+export function answeredOf(prefix: string): Omit<Answered, 'answer'>[] {
   const success = ['a', 'b', 'c'].map((name) => ({ op: 'increment', key: `${prefix}once:${name}` }));
   return [
     { method: 'PUT', path: `/kv/${prefix}once`, key: `${prefix}put`, body: { value: 1 } },
@@ -260,7 +260,7 @@ async function splitAfterWrite(nodes: Nodes, client: CairnClient): Promise<void>
   await splitInto(nodes, PARTITIONS_AFTER_SPLIT);
 }
 
-async function flush(nodes: Nodes): Promise<void> {
+export async function flush(nodes: Nodes): Promise<void> {
   for (const node of nodes.names) {
     await nodes.ask('management', 'POST', '/compact', { node });
     const files = fs.readdirSync(nodes.directory(node), { recursive: true }) as string[];

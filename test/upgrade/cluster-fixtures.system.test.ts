@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { LOWEST_VERSION } from '../../src/base/versions.js';
+import { TODAY } from './builds.js';
+import { checkCluster, checkSettled, CLUSTER_FIXTURES, namesOf, unpackCluster } from './cluster-fixtures.js';
+import { checkNeedsUpgrade, identityOf, killAtIdentity, UPGRADE_DATA } from './upgrade-data.js';
+
+// Clusters mostly wait for elections, so two run side by side.
+describe('fixtures of clusters', { concurrency: 2 }, () => {
+  for (const [name, shape] of Object.entries(CLUSTER_FIXTURES)) {
+    test(`rule old-data-always-opens: a majority raises ${name}, and its last node catches up`, async (t) => {
+      const [nodes, written] = await unpackCluster(t, name);
+      const [majority, last] = [namesOf(shape).slice(0, -1), namesOf(shape).at(-1)!];
+      await checkNeedsUpgrade(nodes, 'n1');
+      await nodes.start(TODAY, majority, UPGRADE_DATA);
+      await checkCluster(nodes, written);
+      await checkNeedsUpgrade(nodes, last);
+      await nodes.start(TODAY, [last], UPGRADE_DATA);
+      await checkSettled(nodes, shape, written);
+      await checkCluster(nodes, written);
+    });
+
+    if (shape.nodeCount > 3) continue;
+    test(`rule old-data-always-opens: the nodes of ${name} are killed at each step of the raise`, async (t) => {
+      const [nodes, written] = await unpackCluster(t, name);
+      // Each node has stored its format, and is about to open its engine.
+      for (const node of namesOf(shape)) {
+        nodes.launch(TODAY, [node], UPGRADE_DATA);
+        await killAtIdentity(nodes, ({ format }) => format === LOWEST_VERSION);
+      }
+
+      // From here on, no node needs the flag. A node alone has no majority, so the map keeps its version.
+      nodes.launch(TODAY, ['n1']);
+      await nodes.untilAlive('n1');
+      await nodes.stop('SIGKILL');
+      assert.notEqual(identityOf(nodes, 'n1').clusterVersion, LOWEST_VERSION);
+
+      // The map has the new version, and the first node has learnt of it.
+      nodes.launch(TODAY, ['n1', 'n2']);
+      await killAtIdentity(nodes, ({ clusterVersion }) => clusterVersion === LOWEST_VERSION);
+
+      await nodes.start(TODAY, namesOf(shape));
+      await checkSettled(nodes, shape, written);
+      await checkCluster(nodes, written);
+    });
+  }
+});
