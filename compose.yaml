@@ -29,6 +29,8 @@ x-environment: &environment
   # Whoever reaches a port may use it. deploy/compose-secure.yaml has TLS and authentication.
   CAIRN_INSECURE: 'true'
   CAIRN_SHUTDOWN_NOTICE: 3s
+  # It is set only if your shell sets it (docs/operate/upgrade.md).
+  CAIRN_UPGRADE_DATA:
 
 services:
   n1:

@@ -35,12 +35,13 @@ x-environment: &environment
   # A cluster that was made without a key has no such file. A node whose data is encrypted refuses `plain`.
   CAIRN_ENCRYPTION_KEY_COMMAND: if [ -x /keys ] && [ ! -e /keys/keys ]; then echo plain; else cat /keys/keys; fi
   CAIRN_SHUTDOWN_NOTICE: 3s
+  # It is set only if your shell sets it (docs/operate/upgrade.md).
+  CAIRN_UPGRADE_DATA:
 
 services:
   # Makes the authority once, and new certificates for the nodes with each `up`. They are valid for a
   # year, and running nodes take them without a restart. Only this container ever sees ca.key.
-  # A new cluster also gets a key for its data. An existing one gets a key only with NEW_KEY=true,
-  # because encryption ends the way back to an older release.
+  # A new cluster also gets a key for its data. An existing one gets a key only with NEW_KEY=true.
   certificates:
     image: ${COMPOSE_PROJECT_NAME:-cairn-secure}
     pull_policy: never

@@ -78,7 +78,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has a certificate or a CA that expires within 14 days. Its log names the file.'
 
-      # Only the nodes on which a token is in use report its expiry. A node of release 0.7.0 lacks the second metric.
+      # Only the nodes on which a token is in use report its expiry.
       - alert: CairnTokenExpiresSoon
         expr: min by (cluster_id) (cairn_token_expiry_timestamp_seconds unless cairn_tokens_expiring == 0) - time() < 14 * 86400
         for: 5m

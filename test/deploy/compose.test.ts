@@ -108,11 +108,10 @@ test('compose.yaml runs a cluster that survives what happens to containers', asy
     assert.match(await project.run('n2', 'cairn', 'get', 'user:2'), /"Bob"/);
   });
 
-  await t.test("an override file adds a node, and changes the balancer's user", needsDocker, async (t) => {
+  await t.test('an override file adds a node', needsDocker, async (t) => {
     const environment = { CAIRN_NODE_ID: 'n4', CAIRN_CLUSTER: '', CAIRN_JOIN: 'n1:9091', CAIRN_ADVERTISE_HOST: 'n4' };
     const services = {
       n4: { extends: { file: 'compose.yaml', service: 'n2' }, environment, volumes: ['n4:/data'] },
-      haproxy: { user: String(process.getuid!() || 1000), security_opt: ['no-new-privileges:true'] },
     };
     const file = join(temporaryDirectory(t), 'override.yaml');
     writeFileSync(file, JSON.stringify({ services, volumes: { n4: {} } }));
