@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION } from '../../src/base/versions.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../src/encoding/codec/client-protocol.js';
 import { projectRoot } from '../tidy/source-tree.js';
 import { read } from './pages.js';
@@ -44,16 +44,10 @@ test('the docs, the chart and the Compose files name the version of the package'
 test('the newest row of the table of releases has the versions of the code', () => {
   const { version } = JSON.parse(read('package.json')) as { version: string };
   const rows = read('docs/operate/upgrade.md').match(/^\| \d+\.\d+\.\d+ \|.*/gm)!;
-  const [, release, _commit, printed, formats, clusterVersions, protocol] = rows.at(-1)!.split(/ ?\| ?/);
+  const [, release, _commit, clusterVersion, protocol] = rows.at(-1)!.split(/ ?\| ?/);
   assert.deepEqual(
-    { release, printed, formats, clusterVersions, protocol },
-    {
-      release: version,
-      printed: version,
-      formats: `2, or 6 to ${formatOfVersion(HIGHEST_VERSION)}`,
-      clusterVersions: `${LOWEST_VERSION} to ${HIGHEST_VERSION}`,
-      protocol: `${PROTOCOL_MAJOR}.${PROTOCOL_MINOR}`,
-    },
+    { release, clusterVersion, protocol },
+    { release: version, clusterVersion: String(HIGHEST_VERSION), protocol: `${PROTOCOL_MAJOR}.${PROTOCOL_MINOR}` },
   );
 });
 
