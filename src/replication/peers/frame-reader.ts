@@ -126,7 +126,7 @@ export class FrameReader extends FieldReader {
     if (++this.#items > MAX_FRAME_ITEMS) throw malformed(`at most ${MAX_FRAME_ITEMS} items in a frame`, 'more');
   }
 
-  /** Reads the frequent messages by hand. */
+  /** Reads the frequent messages by hand, and `tail`, whose entries are not copied. */
   #message(outer: number): void {
     this.#countItem();
     const start = this.at;
@@ -137,7 +137,6 @@ export class FrameReader extends FieldReader {
     let term = 0;
     let index = 0;
     let logTerm = 0;
-    let commit = 0;
     let token = 0;
     let clock = 0;
     let refused = 0;
@@ -152,38 +151,27 @@ export class FrameReader extends FieldReader {
       else if (tag === T.term) term = this.varint();
       else if (tag === T.index) index = this.varint();
       else if (tag === T.logTerm) logTerm = this.varint();
-      else if (tag === T.commit) commit = this.varint();
       else if (tag === T.token) token = this.varint();
       else if (tag === T.clock) clock = this.fixed64();
       else if (tag === T.entries) {
         // All protobuf writers put `index` in front of the entries. Checked below.
         if (entries === null) {
           firstEntry = index + 1;
-          // Most appends have one entry, and a `push` into an empty array would allocate room for 17.
-          entries = [this.#entry(this.enter(), firstEntry)];
-        } else entries.push(this.#entry(this.enter(), firstEntry + entries.length));
+          entries = [];
+        }
+        entries.push(this.#entry(this.enter(), firstEntry + entries.length));
       } else if (tag === T.refused) refused = this.varint();
       else this.skip(tag);
     }
     this.leave(outer);
     switch (type) {
-      case RaftMessageType.APPEND:
       case RaftMessageType.TAIL: {
         if (entries !== null && firstEntry !== index + 1) throw malformed('the index before the entries', 'it behind');
         const prevIndex = checkedPrevIndex(index);
-        const prevTerm = logTerm;
         entries ??= [];
-        if (type === RaftMessageType.APPEND) {
-          this.messages.push({ type: 'append', group, from, to, term, prevIndex, prevTerm, commit, entries });
-        } else this.messages.push({ type: 'tail', group, from, to, term, prevIndex, prevTerm, entries });
+        this.messages.push({ type: 'tail', group, from, to, term, prevIndex, prevTerm: logTerm, entries });
         return;
       }
-      case RaftMessageType.APPEND_REPLY:
-        this.messages.push({ type: 'append_reply', group, from, to, term, index, clock });
-        return;
-      case RaftMessageType.COMMIT:
-        this.messages.push({ type: 'commit', group, from, to, term, commit });
-        return;
       case RaftMessageType.READ:
         this.messages.push({ type: 'read', group, from, to, term, token });
         return;

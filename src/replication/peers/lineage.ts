@@ -22,7 +22,7 @@ export interface Lineage {
   readonly formerAddresses: readonly { readonly nodeId: string; readonly host: string; readonly port: number }[];
 }
 
-/** Returns undefined if the sender has an older release, or could not store its run. */
+/** Returns undefined if the sender could not store its run. */
 export function lineageOf({ runs, acceptedRuns, formerAddresses }: HelloFields): Lineage | undefined {
   if (!runs?.length) return undefined;
   const decode = ({ number, id, logStart }: (typeof runs)[number]): NodeRun => ({

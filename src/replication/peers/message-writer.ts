@@ -11,6 +11,8 @@ import {
 import type { Entry } from '../raft/entry.js';
 import type {
   AppendMessage,
+  AppendReply,
+  CommitMessage,
   HeartbeatMessage,
   HeartbeatReply,
   Message,
@@ -20,9 +22,12 @@ import type {
 import type { FrameBuilder } from './frame-builder.js';
 
 /**
- * Messages that are a RaftMessage of proto/peer.proto. Heartbeats are packed (heartbeat-packer.ts).
+ * Messages that are a RaftMessage of proto/peer.proto. The others are packed (heartbeat-packer.ts, append-packer.ts).
  */
-export type SingleMessage = Exclude<Message, HeartbeatMessage | HeartbeatReply>;
+export type SingleMessage = Exclude<
+  Message,
+  HeartbeatMessage | HeartbeatReply | AppendMessage | AppendReply | CommitMessage
+>;
 
 const T = TAG.message;
 const { RaftMessageType, MemberRole } = peerWire;
@@ -33,8 +38,6 @@ export const MEMBER_ROLES = ['none', 'learner', 'voter'] as const;
  * a one-byte varint.
  */
 const MAX_PLAIN_BYTES = 120;
-/** The typical size of these fields, for an append in a group with a few thousand entries. */
-const USUAL_PLAIN_BYTES = 18;
 const MAX_LENGTH_BYTES = 5;
 /** Up to about this length a loop is faster than `set`. */
 const SHORT_COPY_BYTES = 64;
@@ -44,7 +47,7 @@ const SHORT_COPY_BYTES = 64;
  * and returns false if the message may need more than `room` bytes.
  */
 export function writeMessage(frame: FrameBuilder, message: SingleMessage, room: number): boolean {
-  if (message.type === 'append' || message.type === 'tail') return writeEntries(frame, message, room);
+  if (message.type === 'tail') return writeTail(frame, message, room);
   if (message.type === 'snapshot') return writeSnapshot(frame, message, room);
   if (room < 2 + MAX_PLAIN_BYTES) return false;
   frame.items++;
@@ -58,15 +61,10 @@ export function writeMessage(frame: FrameBuilder, message: SingleMessage, room: 
   return true;
 }
 
-type PlainMessage = Exclude<SingleMessage, AppendMessage | TailMessage | SnapshotMessage>;
+type PlainMessage = Exclude<SingleMessage, TailMessage | SnapshotMessage>;
 
 function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): number {
   switch (message.type) {
-    case 'append_reply': {
-      let at = writeEnvelope(bytes, offset, RaftMessageType.APPEND_REPLY, message);
-      at = writeVarintField(bytes, at, T.index, message.index);
-      return writeFixed(bytes, at, T.clock, message.clock);
-    }
     case 'append_reject': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.APPEND_REJECT, message);
       at = writeVarintField(bytes, at, T.index, message.rejectedIndex);
@@ -74,10 +72,6 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
       at = writeFixed(bytes, at, T.clock, message.clock);
       at = writeVarintField(bytes, at, T.hintIndex, message.hintIndex);
       return writeLateFlag(bytes, at, T.lost, message.lost);
-    }
-    case 'commit': {
-      const at = writeEnvelope(bytes, offset, RaftMessageType.COMMIT, message);
-      return writeVarintField(bytes, at, T.commit, message.commit);
     }
     case 'vote': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.VOTE, message);
@@ -105,10 +99,8 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
       at = writeFixed(bytes, at, T.clock, message.clock);
       return writeVarintField(bytes, at, T.refused, message.refused ? 1 : 0);
     }
-    case 'damaged': {
-      const at = writeEnvelope(bytes, offset, RaftMessageType.DAMAGED, message);
-      return writeVarintField(bytes, at, T.index, message.index);
-    }
+    case 'damaged':
+      return writeEnvelope(bytes, offset, RaftMessageType.DAMAGED, message);
     case 'repair': {
       const at = writeEnvelope(bytes, offset, RaftMessageType.REPAIR, message);
       return writeVarintField(bytes, at, T.token, message.token);
@@ -125,33 +117,23 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
   }
 }
 
-/**
- * The length prefix is a varint, so its size is not known in advance. The fields are written after room for the likely
- * size, and are moved only if that guess was wrong, because `copyWithin` costs more than writing them.
- */
-function writeEntries(frame: FrameBuilder, message: AppendMessage | TailMessage, room: number): boolean {
+function writeTail(frame: FrameBuilder, message: TailMessage, room: number): boolean {
   const { entries } = message;
-  let entriesBytes = 0;
-  for (let i = 0; i < entries.length; i++) entriesBytes += entryItemBytes(entryBodyBytes(entries[i]!));
+  const entriesBytes = entries.reduce((sum, entry) => sum + entryItemBytes(entryBodyBytes(entry)), 0);
   const maxBytes = 1 + MAX_LENGTH_BYTES + MAX_PLAIN_BYTES + entriesBytes;
   if (maxBytes > room || entries.length >= MAX_FRAME_ITEMS / 2) return false;
+  const plain = new Uint8Array(MAX_PLAIN_BYTES);
+  let plainBytes = writeEnvelope(plain, 0, RaftMessageType.TAIL, message);
+  plainBytes = writeVarintField(plain, plainBytes, T.index, message.prevIndex);
+  plainBytes = writeVarintField(plain, plainBytes, T.logTerm, message.prevTerm);
   frame.items += 1 + entries.length;
   frame.reserve(maxBytes);
   const { bytes } = frame;
-  const start = frame.at;
-  const plain = start + 1 + varintBytes(USUAL_PLAIN_BYTES + entriesBytes);
-  const type = message.type === 'append' ? RaftMessageType.APPEND : RaftMessageType.TAIL;
-  let at = writeEnvelope(bytes, plain, type, message);
-  at = writeVarintField(bytes, at, T.index, message.prevIndex);
-  at = writeVarintField(bytes, at, T.logTerm, message.prevTerm);
-  if (message.type === 'append') at = writeVarintField(bytes, at, T.commit, message.commit);
-  bytes[start] = TAG.frame.messages;
-  const length = at - plain + entriesBytes;
-  const body = start + 1 + varintBytes(length);
-  if (body !== plain) bytes.copyWithin(body, plain, at);
-  writeVarint(bytes, start + 1, length);
-  at = body + at - plain;
-  for (let i = 0; i < entries.length; i++) at = writeEntry(bytes, at, entries[i]!);
+  bytes[frame.at] = TAG.frame.messages;
+  let at = writeVarint(bytes, frame.at + 1, plainBytes + entriesBytes);
+  bytes.set(plain.subarray(0, plainBytes), at);
+  at += plainBytes;
+  for (const entry of entries) at = writeEntry(bytes, at, entry);
   frame.at = at;
   return true;
 }

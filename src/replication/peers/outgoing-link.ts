@@ -1,11 +1,10 @@
 import { CairnError } from '../../base/errors.js';
 import { detour, failpoint } from '../../base/failpoints.js';
 import type { PooledBuffer } from '../../base/pooled-buffer.js';
-import { FEATURE_VERSIONS } from '../../base/versions.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
-import type { Message } from '../raft/message.js';
+import type { AppendMessage, CommitMessage, Message } from '../raft/message.js';
 import { backOffMs } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
 import { packAppend } from './append-packer.js';
@@ -56,8 +55,6 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #redialSweeps = 0;
   #isClosed = false;
   #lastSeenAtMs: number | null = null;
-  /** Stays true, because the cluster version never falls once Raft has sent a message. */
-  #packsAppends = false;
   /** This and the fields below belong to the current connection. */
   #socket: PeerSocket | null = null;
   #peer: PeerIdentity | null = null;
@@ -279,10 +276,9 @@ export class OutgoingLink implements SocketOwner, Flushable {
       this.#host.counters.droppedMessages++;
       return;
     }
-    const { limits, self } = this.#host;
+    const { limits } = this.#host;
     const { type } = message;
-    const packs = (this.#packsAppends ||= self.clusterVersion >= FEATURE_VERSIONS['packed-appends']);
-    if (type === 'heartbeat' || type === 'heartbeat_reply' || (packs && type === 'append_reply')) {
+    if (type === 'heartbeat' || type === 'heartbeat_reply' || type === 'append_reply') {
       if (this.#room(limits.maxQueuedBytes) < MAX_ROW_BYTES) {
         this.#overflow();
         return;
@@ -301,9 +297,9 @@ export class OutgoingLink implements SocketOwner, Flushable {
     else this.#wakeOrFlush();
   }
 
-  #write(message: SingleMessage, room: number): boolean {
+  #write(message: SingleMessage | AppendMessage | CommitMessage, room: number): boolean {
     const { type } = message;
-    if (this.#packsAppends && (type === 'append' || type === 'commit')) return packAppend(this.#frame, message, room);
+    if (type === 'append' || type === 'commit') return packAppend(this.#frame, message, room);
     return writeMessage(this.#queue.isEmpty || !isUrgent(message) ? this.#frame : this.#urgent, message, room);
   }
 

@@ -31,7 +31,7 @@ export function readRareMessage(bytes: Uint8Array): Message | null {
     case RaftMessageType.REPAIR_REPLY:
       return { type: 'repair_reply', ...envelope, token, lastIndex: index };
     case RaftMessageType.DAMAGED:
-      return { type: 'damaged', ...envelope, index };
+      return { type: 'damaged', ...envelope };
     case RaftMessageType.TERM_NOTICE:
       return { type: 'term_notice', ...envelope };
     default:

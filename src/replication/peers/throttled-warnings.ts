@@ -18,7 +18,6 @@ export class ThrottledWarnings {
     this.#clock = clock;
   }
 
-
   warn(kind: string, fields: LogFields, message: string): void {
     const nowMs = this.#clock.monotonicMs();
     const known = this.#kinds.get(kind);

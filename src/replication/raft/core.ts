@@ -170,7 +170,7 @@ export class Core {
 
   sendDamaged(to: MemberId): void {
     this.changed = true;
-    this.send({ type: 'damaged', group: this.group, from: this.id, to, term: this.term, index: 0 });
+    this.send({ type: 'damaged', group: this.group, from: this.id, to, term: this.term });
   }
 
   /** Sends `message` once the current state is durable. */

@@ -119,7 +119,7 @@ export class Leader implements Role {
         this.#onRepair(progress, message.token);
         break;
       case 'damaged':
-        this.#onDamaged(progress, message.index);
+        this.#onDamaged(progress);
         break;
       default:
         // Late votes.
@@ -313,13 +313,10 @@ export class Leader implements Role {
     return this.isRepairing(id) || (hasDamagedRows && !(isDamaged && this.lacksIntactVoter));
   }
 
-  /** A member of release 0.4.0 asks for a snapshot. It receives entries meanwhile, so its progress keeps its state. */
-  #onDamaged(progress: Progress, wantedIndex: number): void {
+  #onDamaged(progress: Progress): void {
     const core = this.#core;
     progress.damagedUntilTick = core.ticks + core.options.electionTicks;
     if (this.#transferee === progress.id && this.refusesToLead(progress.id)) this.#transferee = NO_MEMBER;
-    if (wantedIndex === 0 || wantedIndex > core.applied || core.isDamaged || progress.state === 'snapshot') return;
-    (core.snapshotsTo ??= []).push(progress.id);
   }
 
   /** A damaged leader hands over to an intact voter. If there is none, all members serve the rows that they can read. */

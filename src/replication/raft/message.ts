@@ -166,8 +166,6 @@ export interface TailMessage extends Envelope {
  */
 export interface DamagedMessage extends Envelope {
   readonly type: 'damaged';
-  /** Unless this is 0, a follower of release 0.4.0 asks for a snapshot at this index or a later index. */
-  readonly index: number;
 }
 
 /** The metadata of a snapshot. The data travels separately. */

@@ -11,7 +11,7 @@ test('integers up to 2^53 - 1 come back as numbers, from varints and fixed field
   fc.assert(
     fc.property(fc.maxSafeInteger().map(Math.abs), (value) => {
       const clock = Math.min(value, MAX_PEER_REVISION);
-      const frame = encodePeerFields({ messages: [{ type: 1, group: value, clock }], ping: { id: value } });
+      const frame = encodePeerFields({ messages: [{ type: 9, group: value, clock }], ping: { id: value } });
       const read = decodePeerFrame(frame, PEER_HEADER_BYTES, frame.length);
       assert.equal(read.messages[0]!.group, value);
       assert.equal(read.messages[0]!.clock, clock);
@@ -31,7 +31,7 @@ test('integers from 2^53 on are refused', () => {
 
 test('Rule revisions-only-rise: a revision or clock near the last one is refused, in a message and in a request for an instant', () => {
   const tooLate = MAX_PEER_REVISION + 1;
-  const body = encodePeerFields({ messages: [{ type: 1, clock: tooLate }] });
+  const body = encodePeerFields({ messages: [{ type: 9, clock: tooLate }] });
   assert.throws(() => decodePeerFrame(body, PEER_HEADER_BYTES, body.length), { code: 'protocol_error' });
   const reader = new FrameReader();
   assert.throws(() => reader.read(body, PEER_HEADER_BYTES, body.length), { code: 'protocol_error' });

@@ -8,7 +8,7 @@ import { packAppend } from '../../../src/replication/peers/append-packer.js';
 import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
 import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
 import { HeartbeatPacker, unzigzag } from '../../../src/replication/peers/heartbeat-packer.js';
-import { writeMessage } from '../../../src/replication/peers/message-writer.js';
+import { writeMessage, type SingleMessage } from '../../../src/replication/peers/message-writer.js';
 import type { Entry } from '../../../src/replication/raft/entry.js';
 import type { HeartbeatMessage, HeartbeatReply, Message } from '../../../src/replication/raft/message.js';
 import { anyMessage, append, heartbeat } from './messages.js';
@@ -18,14 +18,13 @@ type peerWireMessage = NonNullable<Parameters<typeof encodePeerFields>[0]['messa
 const { RaftMessageType } = peerWire;
 
 /** Writes as a link does: heartbeats behind all others. */
-function bodyOf(messages: readonly Message[], packs = false): Uint8Array {
+function bodyOf(messages: readonly Message[]): Uint8Array {
   const frame = new FrameBuilder();
   const packer = new HeartbeatPacker();
   for (const message of messages) {
     if (message.type === 'heartbeat' || message.type === 'heartbeat_reply') packer.add(message);
-    else if (packs && message.type === 'append_reply') packer.add(message);
-    else if (packs && (message.type === 'append' || message.type === 'commit'))
-      assert.ok(packAppend(frame, message, Infinity));
+    else if (message.type === 'append_reply') packer.add(message);
+    else if (message.type === 'append' || message.type === 'commit') assert.ok(packAppend(frame, message, Infinity));
     else assert.ok(writeMessage(frame, message, Infinity));
   }
   packer.writeTo(frame);
@@ -47,6 +46,10 @@ function isHeartbeat(message: Message): message is HeartbeatMessage | HeartbeatR
   return message.type === 'heartbeat' || message.type === 'heartbeat_reply';
 }
 
+function isSingle(message: Message): message is SingleMessage {
+  return !isHeartbeat(message) && !['append', 'append_reply', 'commit'].includes(message.type);
+}
+
 function entryFields(entries: readonly Entry[]): object[] {
   return entries.map(({ term, kind, revision, data }) => {
     return { term, kind: ['normal', 'noop', 'config'].indexOf(kind), revision, data };
@@ -54,21 +57,10 @@ function entryFields(entries: readonly Entry[]): object[] {
 }
 
 /** The slow oracle: the message as fields of the generated code. */
-function fieldsOf(message: Exclude<Message, HeartbeatMessage | HeartbeatReply>): Fields {
+function fieldsOf(message: SingleMessage): Fields {
   const { group, from, to, term } = message;
   const shared = { group, from, to, term };
   switch (message.type) {
-    case 'append':
-      return {
-        ...shared,
-        type: RaftMessageType.APPEND,
-        index: message.prevIndex,
-        logTerm: message.prevTerm,
-        commit: message.commit,
-        entries: entryFields(message.entries),
-      };
-    case 'append_reply':
-      return { ...shared, type: RaftMessageType.APPEND_REPLY, index: message.index, clock: message.clock };
     case 'append_reject':
       return {
         ...shared,
@@ -79,8 +71,6 @@ function fieldsOf(message: Exclude<Message, HeartbeatMessage | HeartbeatReply>):
         lost: message.lost,
         clock: message.clock,
       };
-    case 'commit':
-      return { ...shared, type: RaftMessageType.COMMIT, commit: message.commit };
     case 'vote':
       return {
         ...shared,
@@ -118,7 +108,7 @@ function fieldsOf(message: Exclude<Message, HeartbeatMessage | HeartbeatReply>):
       return { ...shared, type: RaftMessageType.SNAPSHOT, snapshot: { ...rest, members, joint: configuration.joint } };
     }
     case 'damaged':
-      return { ...shared, type: RaftMessageType.DAMAGED, index: message.index };
+      return { ...shared, type: RaftMessageType.DAMAGED };
     case 'repair':
       return { ...shared, type: RaftMessageType.REPAIR, token: message.token };
     case 'repair_reply':
@@ -151,27 +141,13 @@ function plain(value: unknown): unknown {
 test('what is written by hand and what the generated code writes are read alike, by hand and by the generated code', () => {
   fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 12 }), (messages) => {
-      const single = messages.filter((message) => !isHeartbeat(message));
-      const fields = single.map((message) => fieldsOf(message as never));
+      const single = messages.filter(isSingle);
+      const fields = single.map(fieldsOf);
       const body = bodyOf(single);
       const generated = encodePeerFields({ messages: fields }).subarray(PEER_HEADER_BYTES);
       assert.deepEqual(plain(decodePeerFrame(body, 0, body.length)), plain({ messages: fields }));
       assert.deepEqual(read(body).messages, single);
       assert.deepEqual(read(generated).messages, single);
-    }),
-    { numRuns: 200 },
-  );
-});
-
-test('all messages of a frame come back, heartbeats behind the others, each kind in its order', () => {
-  fc.assert(
-    fc.property(fc.array(anyMessage, { maxLength: 30 }), (messages) => {
-      const expected = [
-        ...messages.filter((message) => !isHeartbeat(message)),
-        ...messages.filter(({ type }) => type === 'heartbeat'),
-        ...messages.filter(({ type }) => type === 'heartbeat_reply'),
-      ];
-      assert.deepEqual(read(bodyOf(messages)).messages, expected);
     }),
     { numRuns: 200 },
   );
@@ -230,19 +206,11 @@ test('the heartbeats of 64 groups in one round take less than 16 bytes each', ()
   assert.ok(bodyOf(beats).length < 64 * 16);
 });
 
-test('an append that does not fit into the room is not written', () => {
-  const frame = new FrameBuilder();
-  assert.equal(writeMessage(frame, append(1, 5000), 5000), false);
-  assert.equal(frame.at, 0);
-  assert.equal(frame.take(), null);
-  assert.ok(writeMessage(frame, append(1, 5000), 6000));
-});
-
 test('frames that were taken keep their bytes while later ones are written', () => {
   const frame = new FrameBuilder();
   const taken: { bytes: Uint8Array; copy: Buffer }[] = [];
   for (let i = 1; i < 300; i++) {
-    writeMessage(frame, append(i, (i * 37) % 3000), Infinity);
+    packAppend(frame, append(i, (i * 37) % 3000), Infinity);
     const bytes = frame.take()!.view();
     taken.push({ bytes, copy: Buffer.from(bytes) });
   }
@@ -267,7 +235,7 @@ test('fields, message types and frame items of a later version are skipped, with
     assert.ok(body[1]! < 0x80);
     return [body[0]!, body[1]! + unknown.flat().length, ...unknown.flat(), ...body.subarray(2)];
   };
-  const messages: Message[] = [append(7, 5), heartbeat(3), { ...heartbeat(3), type: 'term_notice' } as never];
+  const messages: Message[] = [{ type: 'read', group: 1, from: 2, to: 3, term: 4, token: 5 }, heartbeat(3)];
   const notice: Message = { type: 'term_notice', group: 1, from: 2, to: 3, term: 4 };
   messages[2] = notice;
   const later = encodePeerFields({ messages: [{ type: 99 as never, group: 1 }] }).subarray(PEER_HEADER_BYTES);
@@ -290,9 +258,8 @@ test('any bytes are read or refused with protocol_error, never anything else', (
       fc.array(anyMessage, { minLength: 1, maxLength: 3 }),
       fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }),
       fc.nat(),
-      fc.boolean(),
-      (messages, changes, cut, packs) => {
-        const body = bodyOf(messages, packs);
+      (messages, changes, cut) => {
+        const body = bodyOf(messages);
         for (const [place, byte] of changes) body[place % body.length] = byte;
         for (const bytes of [body, body.subarray(0, cut % body.length)]) {
           try {
@@ -315,22 +282,17 @@ test('whatever is read from damaged bytes holds only integers below 2^53', () =>
     }
   };
   fc.assert(
-    fc.property(
-      anyMessage,
-      fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 6 }),
-      fc.boolean(),
-      (message, changes, packs) => {
-        const body = bodyOf([message], packs);
-        for (const [place, byte] of changes) body[place % body.length] = byte;
-        const reader = new FrameReader();
-        try {
-          reader.read(body, 0, body.length);
-        } catch {
-          // Refused.
-        }
-        check(reader.messages);
-      },
-    ),
+    fc.property(anyMessage, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 6 }), (message, changes) => {
+      const body = bodyOf([message]);
+      for (const [place, byte] of changes) body[place % body.length] = byte;
+      const reader = new FrameReader();
+      try {
+        reader.read(body, 0, body.length);
+      } catch {
+        // Refused.
+      }
+      check(reader.messages);
+    }),
     { numRuns: 2000 },
   );
 });
@@ -363,7 +325,7 @@ test('packed appends keep their order among other messages, and their replies fo
   fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 40, size: 'max' }), (messages) => {
       const expected = [...messages].sort((a, b) => rankOf(a) - rankOf(b));
-      assert.deepEqual(read(bodyOf(messages, true)).messages, expected);
+      assert.deepEqual(read(bodyOf(messages)).messages, expected);
     }),
   );
 });
@@ -373,7 +335,7 @@ test('the appends of 64 groups are one item for the generated code, and so are t
     { ...append(7, 40_000), group },
     { type: 'append_reply', group, from: 1, to: 2, term: 3, index: 7, clock: 1000 + group },
   ]);
-  const body = bodyOf(messages.flat(), true);
+  const body = bodyOf(messages.flat());
   const frame = decodePeerFrame(body, 0, body.length);
   assert.deepEqual([frame.messages.length, frame.appends.length, frame.appendReplies.length], [0, 1, 1]);
   assert.equal(read(body).messages.length, 128);
@@ -383,4 +345,5 @@ test('a packed append that does not fit into the room is not written', () => {
   const frame = new FrameBuilder();
   assert.equal(packAppend(frame, append(1, 1000), 1000), false);
   assert.equal(frame.take(), null);
+  assert.ok(packAppend(frame, append(1, 1000), 2000));
 });

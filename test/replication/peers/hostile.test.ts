@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import { writeUint32 } from '../../../src/base/bytes.js';
 import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
+import { packAppend } from '../../../src/replication/peers/append-packer.js';
 import { writeMessage } from '../../../src/replication/peers/message-writer.js';
 import type { Refusal } from '../../../src/replication/peers/refusal.js';
 import { PeerFrameSplitter, encodePeerFrame } from '../../../src/encoding/codec/peer-frame.js';
@@ -67,7 +68,10 @@ function hello(fields: HelloFields = {}): Uint8Array {
 
 function frameOf(...messages: readonly Message[]): Uint8Array {
   const frame = new FrameBuilder();
-  for (const message of messages) writeMessage(frame, message as never, Infinity);
+  for (const message of messages) {
+    if (message.type === 'append') packAppend(frame, message, Infinity);
+    else writeMessage(frame, message as never, Infinity);
+  }
   return frame.take()!.view();
 }
 
@@ -147,7 +151,6 @@ test('each reason is logged once a minute', async () => {
   await world.connect(hello({ versionMajor: PEER_MAJOR + 1 }));
   await world.within(1000, () => world.a.warnings.length === 2);
 });
-
 
 test('a newer minor version with unknown fields is accepted', async () => {
   const world = await HostileWorld.make(3);

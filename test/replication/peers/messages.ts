@@ -121,7 +121,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     index: uint53,
     clock: revisions,
   }),
-  record({ type: fc.constant('damaged' as const), ...envelope, index: uint53 }),
+  record({ type: fc.constant('damaged' as const), ...envelope }),
   record({ type: fc.constant('repair' as const), ...envelope, token: uint53 }),
   record({ type: fc.constant('repair_reply' as const), ...envelope, token: uint53, lastIndex: uint53 }),
   appends.map(({ commit: _, ...message }) => ({ ...message, type: 'tail' as const })),

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
-import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
-import { writeMessage, type SingleMessage } from '../../../src/replication/peers/message-writer.js';
 import type { BulkStream } from '../../../src/replication/peers/bulk-receiver.js';
 import { append, heartbeat } from './messages.js';
 import { ECHO, RealPeers, SimPeers, allUp, at, type PeerWorld, type TestNode } from './peer-world.js';
@@ -261,29 +258,4 @@ both('closing ends everything that is under way', async (world) => {
   await assert.rejects(world.settle(opening), { code: 'unavailable' });
   await assert.rejects(world.settle(a.transport.openBulk(at('b'), new Uint8Array(0))), { code: 'unavailable' });
   await world.until(() => !b.transport.isUp('a') && b.transport.stats().incomingConnections === 0);
-});
-
-test('Rule nothing-new-before-the-version: an open connection packs appends once the cluster version allows it', async () => {
-  const world = new SimPeers(7);
-  const version = { highest: HIGHEST_VERSION, current: FEATURE_VERSIONS['packed-appends'] - 1 };
-  const a = await world.start('a', { version });
-  const b = await world.start('b', { version });
-  await allUp(world, a, b);
-  const reply: SingleMessage = { type: 'append_reply', group: 1, from: 2, to: 3, term: 4, index: 5, clock: 6 };
-  const messages = [append(1), append(2), reply, reply];
-  const sentBytes = async (): Promise<number> => {
-    const before = a.transport.stats().sentBytes;
-    for (const message of messages) a.transport.send(at('b'), message);
-    await world.until(() => b.messages.length === messages.length);
-    assert.deepEqual(
-      b.messages.splice(0).map(({ message }) => message),
-      messages,
-    );
-    return a.transport.stats().sentBytes - before;
-  };
-  const unpacked = new FrameBuilder();
-  for (const message of messages) writeMessage(unpacked, message, Infinity);
-  assert.equal(await sentBytes(), unpacked.at);
-  version.current++;
-  assert.ok((await sentBytes()) < unpacked.at);
 });

@@ -407,8 +407,6 @@ function detail(message: Message): string {
       return ` ${message.token} ${message.refused ? 'refused' : `index ${message.index}`}`;
     case 'repair':
       return ` ${message.token}`;
-    case 'damaged':
-      return ` ${message.index}`;
     case 'repair_reply':
       return ` ${message.token} log ends at ${message.lastIndex}`;
     case 'snapshot':

@@ -117,7 +117,7 @@ test('a transfer starts again if the receiver has restarted', async () => {
   assert.equal(transfer.snapshots.length, 2);
 });
 
-test('a transfer starts again if the receiver cannot read the request for its position, as release 0.4.0', async () => {
+test('a transfer starts again if the receiver refuses the request for its position', async () => {
   const transfer = await Transfer.begin();
   const { host } = transfer.follower.running!.node;
   const receiveBulk = host.receiveBulk.bind(host);

@@ -21,7 +21,7 @@ export interface SnapshotHeader {
 
 type Fields = Record<string, unknown>;
 
-/** Release 0.4.0 knows only `begin`. It refuses the other kinds as malformed, because their message is nested. */
+/** The header of `begin` is the message itself. The other kinds have the message as a member. */
 export function encodeHeader({ kind, message }: SnapshotHeader): Uint8Array {
   const configuration = Buffer.from(encodeConfiguration(message.snapshot.configuration)).toString('hex');
   const fields = { ...message, snapshot: { ...message.snapshot, configuration } };

@@ -128,15 +128,13 @@ export class SnapshotStreams {
     try {
       // From now on, the log retains the entries that follow the snapshot.
       raft.snapshotBegun(member, index);
-      // The core does not wait for a snapshot that a damaged member of release 0.4.0 has asked for.
-      const isAwaited = raft.expectsSnapshot(member, index);
       const sender = new SnapshotSender({
         clock,
         message,
         snapshot,
         openBulk: (header) => openBulk(to, header),
         // An obsolete transfer would keep the member from receiving the snapshot of its next leader.
-        isNeeded: () => !this.#isClosed && (!isAwaited || group.raft.expectsSnapshot(member, index)),
+        isNeeded: () => !this.#isClosed && group.raft.expectsSnapshot(member, index),
         onResumed: (chunk, { message: reason }) => {
           this.resumed++;
           logger.info({ partition, to: to.nodeId, chunk, reason }, 'resumed the transfer of a snapshot');

@@ -7,7 +7,6 @@ import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.js';
 import { Prng } from '../../../../sim/prng.js';
 import { put } from '../../../../sim/writing.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { hashKey } from '../../../../src/database/commands/key.js';
 import { killAt } from '../kill-at.js';
 import { DamagedWorld, LIMITS, PARTITIONS, textOf } from './damaged-world.js';
@@ -60,16 +59,6 @@ for (const point of ['engine-manifest-written', 'engine-tables-compacted'] as co
     await world.finish();
   });
 }
-
-test('a leader sends a snapshot to a damaged follower of release 0.4.0 that asks for it', async () => {
-  const world = await new DamagedWorld().fill();
-  const [leader, follower] = world.byRole(PARTITION);
-  const { raft, groupId, appliedIndex } = world.group(leader, PARTITION);
-  const from = world.group(follower, PARTITION).raft.id;
-  raft.step({ type: 'damaged', group: groupId, from, to: raft.id, term: raft.term, index: appliedIndex });
-  await world.until('the snapshot is sent', () => leader.running!.node.host.snapshots.sent === 1);
-  await world.finish();
-});
 
 test('a repair that finds no space keeps the replica up to date, and finishes when there is space', async () => {
   const world = await new DamagedWorld().fill();
@@ -269,21 +258,6 @@ test('Rule holes-are-repaired: a lost table is repaired from two replicas that e
   for (const other of others) await world.findDamage(other);
   await world.untilRepaired(...others);
   await world.finish();
-});
-
-test('a cluster of an earlier version repairs nothing, and reports that', async () => {
-  const world = new DamagedWorld();
-  world.host('n3').highestVersion = FEATURE_VERSIONS['table-repair'] - 1;
-  await world.fill();
-  const host = world.host('n1');
-  const key = world.keyOf(PARTITION);
-  world.damage(host, key);
-  await world.findDamage(host);
-  await world.scheduler.runFor(1500);
-  const { tableRepairs, snapshots } = host.running!.node.host;
-  assert.deepEqual([tableRepairs.unrepairable.length, snapshots.received], [1, 0]);
-  assert.equal(await world.run(world.get(host, key)), textOf(key));
-  world.cluster.stopAll();
 });
 
 test('Rule holes-are-repaired: a hole may span a partition that the node does not store', async () => {
