@@ -6,7 +6,6 @@ import { fileText } from '../../../src/console/transfer/file-text.js';
 import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../src/encoding/codec/items/item-line.js';
 import { parseLine, type LinePut, type OperationLine } from '../../../src/streams/backup/format/line-reader.js';
-import { LineWriter } from '../../../src/streams/backup/format/line-writer.js';
 
 const SPACE = fc.oneof(
   fc.string({ unit: fc.constantFrom(' ', '\t', '\n', '\r'), maxLength: 4 }),
@@ -61,16 +60,6 @@ test('a value whose escapes would make its line too long to read is written in b
   const line = lineOf(text);
   assert.ok(line.length < 12 << 20);
   assert.ok(textIn(line) === text);
-});
-
-test('a backup has base64 for a value whose escapes exceed 1 MiB, and other lines keep the member "value"', () => {
-  const text = `[${'\t'.repeat(400_000)}\n]`;
-  const [lines, bytes] = [new LineWriter(), Buffer.from(text)];
-  const key = { key: Buffer.from('a'), keyStart: 0, keyLength: 1 };
-  lines.item({ ...key, bytes, start: 0, length: bytes.length, revision: 7, expiresAtMs: 0, contentType: '' }, null);
-  const line = Buffer.from(lines.view());
-  assert.ok('valueBase64' in JSON.parse(line.toString()) && textIn(line) === text);
-  assert.ok('value' in JSON.parse(lineOf(text).toString()));
 });
 
 test('the console imports the exact text without the space around it, in the first line and in others', async () => {

@@ -5,7 +5,7 @@ import type { ClockSteps } from '../../../base/clock-steps.js';
 import { copyBytes, compareBytes } from '../../../base/bytes.js';
 import { copyShared } from '../../../base/shared-copy.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { mayExceedPortableSize, writeItemLines } from '../../../encoding/codec/items/item-line.js';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
 import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
 import { CursorItem } from '../record-view.js';
@@ -95,8 +95,6 @@ class LineFormatter implements Reducer {
     for (; cursor.valid; cursor.next()) {
       const before = lines.length;
       item.show(cursor, this.isKeysOnly, this.#clockSteps);
-      // The main thread continues at this item.
-      if (mayExceedPortableSize(item)) return;
       writeItemLines(lines, item, this.isKeysOnly);
       if (this.#start + lines.length > this.#output.length) {
         lines.length = before;

@@ -11,15 +11,6 @@ const [TAB, LINE_FEED, CARRIAGE_RETURN, SPACE] = [0x09, 0x0a, 0x0d, 0x20];
 const END_MARK = '\t \t  \t';
 /** The largest value has about this size in base64. Readers reject a line of 24 MiB. */
 const MAX_ESCAPED_BYTES = 21 << 20;
-/** Commands up to release 0.6.0 store the escapes as part of the value. Every node accepts a value of this size. */
-export const MAX_PORTABLE_ESCAPED_BYTES = 1 << 20;
-
-/** An export sends such an item unformatted, so that each release's command writes a line that it can import. */
-export function mayExceedPortableSize({ bytes, start, length, contentType }: ItemView): boolean {
-  if (contentType !== '' || 3 * length <= MAX_PORTABLE_ESCAPED_BYTES) return false;
-  const json = Buffer.from(bytes.buffer, bytes.byteOffset + start, length);
-  return [TAB, LINE_FEED, CARRIAGE_RETURN].some((byte) => json.includes(byte));
-}
 
 /**
  * Writes an item as a line of an export or of a streamed range. If the item has a `count`, its value already consists
@@ -36,12 +27,7 @@ export function writeItemLines(writer: ByteWriter, item: ItemView, keysOnly: boo
 }
 
 /** Writes no line feed. Few values need escapes, so the item is first written as it is, and searched in place. */
-export function writeItemOnOneLine(
-  writer: ByteWriter,
-  item: ItemView,
-  keysOnly: boolean,
-  maxEscapedBytes = MAX_ESCAPED_BYTES,
-): void {
+export function writeItemOnOneLine(writer: ByteWriter, item: ItemView, keysOnly: boolean): void {
   const start = writer.length;
   writeListItem(writer, item, keysOnly);
   if (keysOnly || item.contentType !== '') return;
@@ -50,11 +36,11 @@ export function writeItemOnOneLine(
   if (!hasOuterSpace && written.indexOf(LINE_FEED, start) === -1 && written.indexOf(CARRIAGE_RETURN, start) === -1)
     return;
   writer.length = start;
-  writeListItem(writer, escaped(item, maxEscapedBytes), false);
+  writeListItem(writer, escaped(item), false);
 }
 
-/** A value whose escaped text exceeds `maxBytes` gets a content type, so it is written in base64. */
-function escaped(item: ItemView, maxBytes: number): ItemView {
+/** A value whose escaped text is too long for a line gets a content type, so it is written in base64. */
+function escaped(item: ItemView): ItemView {
   const { key, keyStart, keyLength, bytes, start, length, revision, expiresAtMs } = item;
   const json = bytes.subarray(start, start + length);
   const text = Buffer.allocUnsafe(3 * length + END_MARK.length);
@@ -67,7 +53,7 @@ function escaped(item: ItemView, maxBytes: number): ItemView {
     if (byte !== LINE_FEED) text[end++] = TAB;
     text[end++] = byte === CARRIAGE_RETURN ? TAB : SPACE;
   }
-  const fits = end <= maxBytes;
+  const fits = end <= MAX_ESCAPED_BYTES;
   const value = fits ? text.subarray(0, end + text.write(END_MARK, end)) : json;
   const contentType = fits ? '' : 'application/json';
   return { key, keyStart, keyLength, bytes: value, start: 0, length: value.length, revision, expiresAtMs, contentType };

@@ -28,7 +28,7 @@ export const DEFAULT_TCP_LIMITS = {
   /** Output that waits for the peer. At this size the server stops reading requests. */
   maxBufferedBytes: 1 << 20,
   rangePageItems: 1000,
-  /** At most a third of MAX_PORTABLE_ESCAPED_BYTES, so that an item too large for a line ends its page (range-stream.ts). */
+  /** At most MAX_LINE_VALUE_BYTES, so that an item too large for a line ends its page (range-stream.ts). */
   rangePageBytes: 256 << 10,
   /** How long a new connection has to send a valid hello. */
   helloTimeoutMs: 5000,

@@ -3,7 +3,7 @@ import { copyBytes } from '../../../base/bytes.js';
 import { maxPageFrameBytes, writePageFrame, writePageItem } from '../../../encoding/codec/client-hot-codec.js';
 import type { Request } from '../../../encoding/codec/client-protocol.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { mayExceedPortableSize, writeItemLines } from '../../../encoding/codec/items/item-line.js';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import { MAX_VARINT_BYTES, varintBytes, writeVarint } from '../../../encoding/codec/varint.js';
 import type { ItemView, StoredItem } from '../../../encoding/codec/versions.js';
 import { countItems, giveItem } from '../../../database/reads/scan-items.js';
@@ -28,8 +28,8 @@ const TAG_LINES = 0x2a;
 const TAG_LINE_COUNT = 0x30;
 const TAG_LAST_KEY = 0x3a;
 const HEAD_BYTES = 1 + MAX_VARINT_BYTES;
-/** Base64 makes a value longer by a third, so the line of a larger value may not fit a frame. */
-const MAX_LINE_VALUE_BYTES = 8 << 20;
+/** Escapes make a JSON value up to three times as long, so the line of a larger value may not fit a frame. */
+export const MAX_LINE_VALUE_BYTES = 4 << 20;
 
 export type RangeFields = NonNullable<Request['range']>;
 
@@ -173,7 +173,7 @@ class PageLines {
 
   readonly take = (item: ItemView): void => {
     const { revision, expiresAtMs, contentType } = item;
-    if (item.count === undefined && (item.length > MAX_LINE_VALUE_BYTES || mayExceedPortableSize(item))) {
+    if (item.count === undefined && item.length > MAX_LINE_VALUE_BYTES) {
       const key = copyBytes(item.key, item.keyStart, item.keyLength);
       this.large = { key, value: copyBytes(item.bytes, item.start, item.length), revision, expiresAtMs, contentType };
       return;

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { ClockSteps } from '../../../base/clock-steps.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { MAX_PORTABLE_ESCAPED_BYTES, writeItemOnOneLine } from '../../../encoding/codec/items/item-line.js';
+import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.js';
 import { copyBytes } from '../../../base/bytes.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
@@ -25,10 +25,10 @@ class RecordItem extends RecordView implements ItemView {
 
 const shown = new RecordItem();
 
-/** `recordStart` is the offset of the record in `item.bytes`, or null if the item has only the value. */
-function writeItemLine(writer: ByteWriter, item: ItemView, recordStart: number | null, maxEscapedBytes?: number): void {
-  writeItemOnOneLine(writer, item, false, maxEscapedBytes);
-  if (recordStart !== null && hasEtcdFields(item.bytes, recordStart)) {
+/** `recordStart` is the offset of the record in `item.bytes`. */
+function writeItemLine(writer: ByteWriter, item: ItemView, recordStart: number): void {
+  writeItemOnOneLine(writer, item, false);
+  if (hasEtcdFields(item.bytes, recordStart)) {
     addEtcdMember(writer, recordEtcdFields(item.bytes, recordStart));
   }
   writer.ascii('\n');
@@ -41,12 +41,12 @@ function addEtcdMember(writer: ByteWriter, { createRevision, version, lease }: E
 }
 
 /** Returns false if the change has no line. */
-export function writeChangeLine(writer: ByteWriter, change: Change, maxEscapedBytes?: number): boolean {
+export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
   const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, position } = change;
   if (kind === 'put') {
     shown.set(bytes, recordStart, recordLength, revision, change.clockSteps);
     shown.setKey(bytes, keyStart, keyLength);
-    writeItemLine(writer, shown, recordStart, maxEscapedBytes);
+    writeItemLine(writer, shown, recordStart);
     return true;
   }
   // An expiry needs no line, because the put has the expiry time. A put that has already expired becomes a delete.
@@ -73,8 +73,8 @@ export class LineWriter {
     return this.#writer.length;
   }
 
-  item(item: ItemView, recordStart: number | null): void {
-    writeItemLine(this.#writer, item, recordStart, MAX_PORTABLE_ESCAPED_BYTES);
+  item(item: ItemView, recordStart: number): void {
+    writeItemLine(this.#writer, item, recordStart);
     this.lines++;
   }
 
@@ -92,7 +92,7 @@ export class LineWriter {
   }
 
   change(change: Change): void {
-    if (writeChangeLine(this.#writer, change, MAX_PORTABLE_ESCAPED_BYTES)) this.lines++;
+    if (writeChangeLine(this.#writer, change)) this.lines++;
   }
 
   /** Returns the lines so far. The view is valid until the next `reset`. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MAX_PORTABLE_ESCAPED_BYTES } from '../../../../src/encoding/codec/items/item-line.js';
 import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.js';
+import { MAX_LINE_VALUE_BYTES } from '../../../../src/server/api/binary/range-stream.js';
 import { RawClient, bytes, startServer } from './harness.js';
 
 const text = (field: Uint8Array | null | undefined): string => Buffer.from(field ?? []).toString();
@@ -50,26 +50,20 @@ test('a raw value whose line would not fit a frame comes as an item, in a page o
   ]);
 });
 
-test('JSON whose escapes may exceed 1 MiB comes as an item, and other JSON of that size as a line', async (t) => {
-  const { server } = await startServer(t);
+test('the line of the largest value fits a frame, even if every byte is escaped', async (t) => {
+  const { server } = await startServer(t, { maxValueBytes: 16 << 20 });
   const client = await RawClient.open(t, server.port);
-  const values = { a: '1', b: `[${'\t'.repeat(400_000)}\n]`, c: `[${' '.repeat(400_000)}]` };
-  const operations = Object.entries(values).map(([key, text]) => ({ put: { key: bytes(key), value: bytes(text) } }));
-  client.send({ id: 2, batch: { operations } });
+  client.send({ id: 2, put: { key: bytes('a'), value: bytes(`[${'\r'.repeat(MAX_LINE_VALUE_BYTES - 2)}]`) } });
   await client.next();
-  client.send({ id: 3, range: { lines: true, credits: 3 } });
-  const pages = (await client.take(3)).map(({ rangePage }) => [text(rangePage!.lastKey), rangePage!.items!.length]);
-  assert.deepEqual(pages, [
-    ['a', 0],
-    ['', 1],
-    ['c', 0],
-  ]);
+  client.send({ id: 3, range: { lines: true, credits: 1 } });
+  const { lines } = (await client.next())!.rangePage!;
+  assert.ok(lines!.length > 3 * MAX_LINE_VALUE_BYTES && lines!.length < DEFAULT_TCP_LIMITS.maxFrameBytes);
 });
 
 test('the smallest item that is too large for a line ends its page, so no item is dropped or reordered', async (t) => {
-  const length = Math.floor(MAX_PORTABLE_ESCAPED_BYTES / 3) + 1;
+  const length = MAX_LINE_VALUE_BYTES + 1;
   assert.ok(DEFAULT_TCP_LIMITS.rangePageBytes < length, 'a page must be smaller than such an item');
-  const { server } = await startServer(t);
+  const { server } = await startServer(t, { maxValueBytes: 16 << 20 });
   const client = await RawClient.open(t, server.port);
   const large = `[${'\t'.repeat(length - 2)}]`;
   const values = { a: large, b: large, c: '1' };
