@@ -165,7 +165,6 @@ export class BackingUp {
             openScan: (options) => node.localService.openScan(options),
           },
           clock: machine.clock,
-          features: node.version,
           tuning: cluster.backupTuning,
           logger: SILENT_LOGGER,
         });

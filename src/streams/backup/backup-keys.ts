@@ -10,7 +10,7 @@ import type { EncryptionStatus } from '../../base/encryption-status.js';
 import { keyIdOf, type BackupOptions } from './plan.js';
 import { BACKUP_RPC } from './requests.js';
 
-export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger' | 'features'> {
+export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
   readonly encryptionKeys?: KeyList | undefined;
 }
 
@@ -49,9 +49,9 @@ export class BackupKeys {
     return this.#list.keys.find(({ id }) => id === keyId) ?? null;
   }
 
-  /** Below cluster version 11, a plan cannot record the choice, so an unencrypted backup keeps running. */
-  needsChoice(plan: Choice): boolean {
-    return this.#isPlainByDefault(plan) && this.#options.features.has('encrypted-backups');
+  /** Whether the plan is unencrypted only because no operator has chosen, although this node is encrypted. */
+  needsChoice({ key }: Choice): boolean {
+    return key === undefined && this.#list.writingId !== PLAIN;
   }
 
   /** Throws `backup_refused` for a start without a key, if this node or the running backup is encrypted. */
@@ -89,11 +89,7 @@ export class BackupKeys {
     const { nodeId } = this.#options;
     const keyId = keyIdOf(plan);
     if (!this.has(keyId)) return lacking([nodeId], keyId);
-    return this.#isPlainByDefault(plan) ? plainByDefault(nodeId, keyIdText(this.#list.writingId)) : null;
-  }
-
-  #isPlainByDefault({ key }: Choice): boolean {
-    return key === undefined && this.#list.writingId !== PLAIN;
+    return this.needsChoice(plan) ? plainByDefault(nodeId, keyIdText(this.#list.writingId)) : null;
   }
 
   async #nodesWithout(keyId: KeyId, timeoutMs: number): Promise<string[]> {

@@ -21,7 +21,6 @@ import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.js';
 import {
   BACKUP_PLAN,
   keyIdOf,
-  planAt,
   withKeptOptions,
   type BackupChange,
   type BackupOptions,
@@ -172,8 +171,7 @@ export class Backups {
   }
 
   #planAfter(change: BackupChange, stored: BackupPlan | null): BackupOptions {
-    const options = withKeptOptions(change, stored, this.#endpoint());
-    const plan = planAt(this.#options.features, options);
+    const plan: BackupOptions = { ...withKeptOptions(change, stored, this.#endpoint()), version: 2 };
     if (change.address === '' || change.key !== undefined) return plan;
     // A key stays only with its target, because a new target is also the way to leave a lost or stolen key.
     if (stored?.key !== undefined && this.#reach.open(plan).address === stored.address) {
@@ -267,7 +265,6 @@ export class Backups {
     return { backup, lease, done: backup.run(), stop: () => backup.stop() };
   }
 
-  /** Only a named owner sends this request to another node, so release 0.1.1 never gets it. */
   async #nextLease(address: string, before: Lease | null): Promise<Lease> {
     const request = { kind: 'lease', writer: this.#writer, address, before } as const;
     return (await (this.job.namedOwner === null ? this.handle(request) : this.#rpc.callLeader(request))).lease!;

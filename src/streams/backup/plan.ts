@@ -1,6 +1,5 @@
 import { CairnError } from '../../base/errors.js';
 import { parseKeyId, type KeyId } from '../../base/key-id.js';
-import { requireFeature, type Features } from '../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import type { TargetSettings } from '../../ports/backup-target.js';
 import { DEFAULT_KEEP } from './write/retention.js';
@@ -75,22 +74,6 @@ function withKeptSettings(
 
 function bucketOf({ address }: Pick<BackupPlan, 'address'>): string | undefined {
   return /^s3:\/\/([^/]+)/.exec(address)?.[1];
-}
-
-/**
- * Converts the options to the form that the cluster version allows. Throws `not_implemented` if an option needs a
- * higher version.
- */
-export function planAt(features: Features, { key, ...options }: BackupOptions): BackupOptions {
-  if (options.settings.sse !== undefined) requireFeature(features, 's3-encryption', 'server-side encryption');
-  if (key !== undefined && features.has('encrypted-backups')) return { ...options, key, version: 2 };
-  if (key !== undefined && key !== 'plain') requireFeature(features, 'encrypted-backups', 'an encrypted backup');
-  if (features.has('backup-profiles')) return { ...options, version: 2 };
-  const { addressing, ...settings } = options.settings;
-  // The CLI forwards a profile's addressing style even if it is `path`, the default of all releases with an endpoint.
-  const isUsual = addressing === undefined || (addressing === 'path' && settings.endpoint !== undefined);
-  if (!isUsual) requireFeature(features, 'backup-profiles', `the addressing style ${addressing}`);
-  return { ...options, settings };
 }
 
 export function keyIdOf({ key = 'plain' }: Pick<BackupPlan, 'key'>): KeyId {

@@ -14,12 +14,9 @@ export type BackupRequest =
   | { readonly kind: 'progress' }
   /** The receiver checks that it can read the backup with this id, and otherwise rejects with `backup_refused`. */
   | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions }
-  /** Any node says whether it has the key with this id. It needs cluster version 11. */
+  /** Any node says whether it has the key with this id. */
   | { readonly kind: 'key'; readonly keyId: KeyId }
-  /**
-   * The leader of the meta group stores the next lease of the job owner. It needs cluster version
-   * 6.
-   */
+  /** The leader of the meta group stores the next lease of the job owner. */
   | { readonly kind: 'lease'; readonly writer: string; readonly address: string; readonly before: Lease | null };
 
 /**
@@ -34,7 +31,7 @@ export interface BackupResponse {
   readonly writer?: string | null;
   /** The id of the job owner. */
   readonly node?: string;
-  /** The S3 endpoint that the job owner writes to. Release 0.1.1 does not send it. */
+  /** The S3 endpoint that the job owner writes to. */
   readonly endpoint?: string | null;
   readonly lease?: Lease;
   readonly hasKey?: boolean;

@@ -13,7 +13,6 @@ import type { BackupTuning } from './tuning.js';
 import type { Watch } from '../../../database/watch/watch.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
-import type { Features } from '../../../base/versions.js';
 
 export interface CopierOptions {
   readonly target: BackupTarget;
@@ -24,7 +23,6 @@ export interface CopierOptions {
   /** The executor's threads for bulk jobs. Default: 1. */
   readonly workers?: number;
   readonly clock: Clock;
-  readonly features: Features;
   readonly engine?: { readonly clockSteps: ClockSteps };
   readonly tuning: BackupTuning;
   /** Reports an error after which the backup retries. */
@@ -47,7 +45,7 @@ interface PendingFile {
   packed: Uint8Array | null;
 }
 
-type ChangeCopierOptions = Omit<CopierOptions, 'service' | 'executor' | 'features'>;
+type ChangeCopierOptions = Omit<CopierOptions, 'service' | 'executor'>;
 
 /** The incremental backup. It writes the changes above a checkpoint to files, and never splits a revision. */
 export class ChangeCopier {

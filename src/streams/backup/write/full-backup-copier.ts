@@ -154,16 +154,14 @@ export class FullBackupCopier {
 
   /** The fallback for `#copyPart`: reads the part with a cluster-wide scan, on the main thread. */
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
-    const { clock, service, tuning, features } = this.#options;
-    // Only whole records have etcd's fields. Other nodes support `stored` from the same cluster version as mirrors.
-    const stored = features.has('mirrors');
-    const range = { startKey, endKey: null, reverse: false, keysOnly: false, ...(stored && { stored }) };
+    const { clock, service, tuning } = this.#options;
+    // Only whole records have etcd's fields.
+    const range = { startKey, endKey: null, reverse: false, keysOnly: false, stored: true } as const;
     const scan = await service.openScan({ ...range, at: this.revisions.revision });
     const lines = new LineWriter();
     let last: Uint8Array = startKey;
     const take = (item: ItemView): void => {
-      if (stored) lines.storedItem(item, this.#options.engine?.clockSteps);
-      else lines.item(item, null);
+      lines.storedItem(item, this.#options.engine?.clockSteps);
       last = copyBytes(item.key, item.keyStart, item.keyLength);
     };
     try {
