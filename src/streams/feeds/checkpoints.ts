@@ -34,7 +34,6 @@ export const FEED_CHECKPOINTS: SettingDefinition<FeedCheckpoints> = defineSettin
   name: 'feed-checkpoints',
   expected: 'the checkpoints of feeds',
   isValid: ({ definitionsEpoch, feeds }) => Number.isSafeInteger(definitionsEpoch) && feeds.every(isCheckpoint),
-  feature: 'feeds',
   backup: false,
 });
 

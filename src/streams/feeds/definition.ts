@@ -54,7 +54,7 @@ export interface Feed {
   readonly user: Principal | null;
   /**
    * If `user` has roles from the claim of a token: that token, and whether the cluster stored the user
-   * at that time. Earlier releases keep this member and ignore it.
+   * at that time.
    */
   readonly claim?: { readonly tokenId: string; readonly wasUserStored: boolean } | undefined;
   /** The start options with which the feed was created. An update may repeat them, but not change them. */
@@ -77,7 +77,6 @@ export const FEED_DEFINITIONS: SettingDefinition<FeedDefinitions> = defineSettin
   name: 'feeds',
   expected: 'the definitions of feeds',
   isValid: ({ feeds }) => feeds.every(isFeed),
-  feature: 'feeds',
   backup: false,
 });
 

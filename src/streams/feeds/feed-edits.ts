@@ -8,7 +8,6 @@ import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import { requireFeature } from '../../base/versions.js';
 import { randomHex } from '../../ports/random.js';
 import type { SinkSpec } from '../../ports/sink.js';
 import { TimestampPins } from '../../database/reads/timestamp-pins.js';
@@ -28,8 +27,6 @@ import {
 import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, feedUserOf } from './rights.js';
 import { claimFolder } from './sinks/file-sender.js';
 import { parseSink } from './sinks/sink-spec.js';
-import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
-import { isJsonPath } from '../../encoding/json/filter/path.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
@@ -176,16 +173,8 @@ export class FeedEdits {
 
   /** This must be the last step before a feed is stored, because it creates a marker file in a file sink. */
   async #admit(feed: Feed): Promise<void> {
-    const { sinks, clusterId, definitions, features } = this.#context;
+    const { sinks, clusterId, definitions } = this.#context;
     const { name, sink } = feed;
-    if (sink.type === 'webhook' && sink.headers) requireFeature(features, 'webhook-headers', 'a header of a webhook');
-    if (sink.type === 'files' && sink.sse) requireFeature(features, 's3-encryption', 'server-side encryption');
-    if (
-      feed.filter !== null &&
-      pathsOfFilter(parseFilterText(feed.filter, true)).some(({ text }) => isJsonPath(text))
-    ) {
-      requireFeature(features, 'array-positions', 'a filter by array positions');
-    }
     withinLimits(definitions.current, name, feed);
     await sinks.check(sink, !definitions.current?.feeds.some((stored) => stored.name === name));
     if (sink.type === 'files') await claimFolder(sinks, sink, { clusterId, feed: name });
@@ -195,8 +184,7 @@ export class FeedEdits {
     name: string,
     prepare: (before: Feed | null, pin: Pin) => Promise<T>,
   ): Promise<T> {
-    const { features, definitions } = this.#context;
-    requireFeature(features, 'feeds', 'a feed');
+    const { definitions } = this.#context;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const pinned: { release(): void }[] = [];
       try {

@@ -6,7 +6,6 @@
 // A mirror runs no feed. The feeds of a fenced source keep their checkpoints, and continue after its promotion.
 import type { Identity } from '../../database/access/identity.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { requireFeature } from '../../base/versions.js';
 import { singletonJob, type SingletonJob } from '../../replication/cluster/jobs.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { Versioned } from '../../replication/cluster/settings.js';
@@ -97,11 +96,6 @@ export class Feeds {
     this.job.close();
   }
 
-  /** Whether the cluster version has feeds. */
-  get isAvailable(): boolean {
-    return this.#context.features.has('feeds');
-  }
-
   /** The entries of this node's `--feed-allow`. */
   get allowed(): readonly string[] {
     return this.#context.sinks.allowed;
@@ -118,8 +112,8 @@ export class Feeds {
     return this.#status(await this.#edits.pause(by, name));
   }
 
-  async pauseOfDeletedUser(user: string): Promise<void> {
-    if (this.isAvailable) await this.#edits.pauseOfDeletedUser(user);
+  pauseOfDeletedUser(user: string): Promise<void> {
+    return this.#edits.pauseOfDeletedUser(user);
   }
 
   /** Continues from the checkpoint. With `since` or `initial` it begins a new run instead. */
@@ -130,9 +124,8 @@ export class Feeds {
 
   /** Skips the batch that the feed is retrying, if the batch has this id. Only the job owner has the batch. */
   async skip(by: Identity | null, name: string, batchId: string): Promise<FeedStatus> {
-    const { settings, features, requestTimeoutMs } = this.#context;
+    const { settings, requestTimeoutMs } = this.#context;
     settings.refuseOnMirror('a feed');
-    requireFeature(features, 'feed-skip', 'skipping a batch');
     const feed = controlled(by, name, feedNamed(await this.#context.definitions.read(), name));
     if (this.#owner === null) throw noOwner();
     const request = { kind: 'skip', feedId: feed.id, batchId } as const;
@@ -145,13 +138,12 @@ export class Feeds {
 
   /** All feeds, in the order of their names. */
   async list(): Promise<FeedStatus[]> {
-    const feeds = (this.isAvailable ? await this.#context.definitions.read() : null)?.feeds ?? [];
+    const feeds = (await this.#context.definitions.read())?.feeds ?? [];
     const owner = feeds.length > 0 ? await this.#askOwner() : null;
     return feeds.map((feed) => this.#statusOf(feed, owner));
   }
 
   async get(name: string): Promise<FeedStatus> {
-    requireFeature(this.#context.features, 'feeds', 'a feed');
     const feed = feedNamed(await this.#context.definitions.read(), name);
     if (feed === null) throw noFeed(name);
     return this.#status(feed);

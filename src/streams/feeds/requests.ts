@@ -10,7 +10,6 @@ import { isCheckpoint, type Checkpoint } from './checkpoints.js';
 export interface FeedReport extends Checkpoint {
   /** True if the sink has confirmed every change that the watch has delivered. */
   readonly isIdle: boolean;
-  /** Earlier releases neither send nor read it. */
   readonly failedBatch?: FailedBatchJson | null;
 }
 

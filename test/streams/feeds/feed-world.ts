@@ -96,8 +96,7 @@ export class FeedWorld {
     const world = new FeedWorld(options);
     t.after(() => world.staged.cluster.stopAll());
     await world.staged.start();
-    const isReady = (): boolean => !!world.staged.metaLeader() && world.nodes.every(({ feeds }) => feeds!.isAvailable);
-    await world.staged.until('feeds can be made', isReady);
+    await world.staged.until('feeds can be made', () => !!world.staged.metaLeader());
     return world;
   }
 

@@ -80,7 +80,6 @@ export async function startApi(
     accessCalls,
     backups: { set: () => change('backup'), status: backupStatus },
     feeds: {
-      isAvailable: true,
       allowed: [],
       list: async () => [],
       get: () => Promise.reject(new CairnError('name_not_found', 'there is no such feed')),

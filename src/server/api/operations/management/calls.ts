@@ -94,7 +94,7 @@ export type BackupCalls = Pick<Backups, 'set' | 'status'>;
 
 export type FeedCalls = Pick<
   Feeds,
-  'isAvailable' | 'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
+  'allowed' | 'list' | 'get' | 'put' | 'pause' | 'pauseOfDeletedUser' | 'resume' | 'skip' | 'delete'
 >;
 
 export interface EtcdCalls extends Pick<EtcdKeyspace, 'enable' | 'position' | 'leader'> {

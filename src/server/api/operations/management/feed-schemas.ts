@@ -157,7 +157,6 @@ export const FEED_LIST = object(
         "the URLs, S3 prefixes and folders to which feeds may deliver, from this node's --feed-allow; " +
         'only administrators see the paths of URLs',
     },
-    needsUpgrade: { ...boolean, description: 'true if the cluster version is too low for feeds' },
   },
   ['items', 'allowed'],
 );

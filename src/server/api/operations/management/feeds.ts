@@ -33,10 +33,6 @@ const UNAVAILABLE: Schema = {
     "unavailable: the meta group, which stores the cluster's members and settings, has no leader; retry later",
   ),
 };
-const PROBLEMS: Schema = {
-  501: problem('not_implemented: the cluster version is too low for this call; run `cairn cluster upgrade`'),
-  ...UNAVAILABLE,
-};
 const NOT_FOUND: Schema = { 404: problem('name_not_found') };
 const GONE: Schema = {
   410: problem('history_gone: the revision is no longer retained; `minRevision` is the oldest available revision'),
@@ -67,7 +63,7 @@ export const FEEDS = managementOperation(
     method: 'get',
     operationId: 'getFeed',
     summary: 'Get a feed',
-    responses: { 200: described('the definition and status of the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
+    responses: { 200: described('the definition and status of the feed', FEED), ...NOT_FOUND, ...UNAVAILABLE },
     answer: async (call, calls) => feedText(call, await feedsOf(calls).get(call.argument)),
   }),
   jsonRoute({
@@ -86,7 +82,7 @@ export const FEEDS = managementOperation(
           'the cluster is a mirror',
       ),
       ...GONE,
-      ...PROBLEMS,
+      ...UNAVAILABLE,
     },
     answer: (call, calls) => put(call, feedsOf(calls)),
   }),
@@ -96,7 +92,7 @@ export const FEEDS = managementOperation(
     operationId: 'deleteFeed',
     summary: 'Delete a feed',
     description: 'Data that was already delivered stays in the sink.',
-    responses: { 200: described('the feed is deleted', object({ name: string })), ...NOT_FOUND, ...PROBLEMS },
+    responses: { 200: described('the feed is deleted', object({ name: string })), ...NOT_FOUND, ...UNAVAILABLE },
     async answer(call, calls) {
       await feedsOf(calls).delete(call.exchange.identity, call.argument);
       record(call, 'deleted');
@@ -111,7 +107,7 @@ export const FEEDS = managementOperation(
     summary: 'Pause a feed',
     description:
       'Stops delivering until the feed is resumed. The nodes keep the undelivered changes for at most 24 hours.',
-    responses: { 200: described('the definition and status of the feed', FEED), ...NOT_FOUND, ...PROBLEMS },
+    responses: { 200: described('the definition and status of the feed', FEED), ...NOT_FOUND, ...UNAVAILABLE },
     async answer(call, calls) {
       const status = await feedsOf(calls).pause(call.exchange.identity, call.argument);
       record(call, 'paused');
@@ -136,7 +132,7 @@ export const FEEDS = managementOperation(
         "feed_refused: the feed's user lacks the right to read the feed's keys; read_only: the cluster is a mirror",
       ),
       ...GONE,
-      ...PROBLEMS,
+      ...UNAVAILABLE,
     },
     async answer(call, calls) {
       const start = startOf(call);
@@ -158,7 +154,7 @@ export const FEEDS = managementOperation(
       400: problem('invalid_request, invalid_json'),
       ...NOT_FOUND,
       409: problem('feed_refused: the feed is not retrying this batch; read_only: the cluster is a mirror'),
-      ...PROBLEMS,
+      ...UNAVAILABLE,
     },
     async answer(call, calls) {
       const batch = call.members.text('batch');
@@ -219,8 +215,7 @@ async function listText(call: JsonCall, feeds: FeedCalls): Promise<string> {
   const items = (await feeds.list()).map((feed) => feedText(call, feed));
   // An entry of --feed-allow may be the whole URL of another user's webhook.
   const allowed = call.exchange.identity?.clusterRefusal('admin') ? feeds.allowed.map(shownAddress) : feeds.allowed;
-  const upgrade = feeds.isAvailable ? '' : ',"needsUpgrade":true';
-  return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(allowed)}${upgrade}}`;
+  return `{"items":[${items.join(',')}],"allowed":${JSON.stringify(allowed)}}`;
 }
 
 /** The filter is inserted as its original text, so numbers keep every digit. Line breaks in JSON are white space. */
