@@ -100,7 +100,10 @@ for (const server of ['auto', 'node']) {
     ];
     await newWatcher.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
     const historyId = (await mirror.call({ id: 2, mirror: { prefixes: [''], beat: {} } })).mirror!.pulse!.historyId!;
-    await mirror.call({ id: 3, mirror: { prefixes: [''], historyId, follow: { isCopy: true, credits: 1000 } } });
+    await mirror.call({
+      id: 3,
+      mirror: { prefixes: [''], historyId, follow: { isCopy: true, storesEtcd: true, credits: 1000 } },
+    });
     const etcdUrl = /"etcd":"(.+?)"/.exec(lines.join())![1]!;
     const [etcd, staleEtcd] = [await connectEtcd(t, etcdUrl), await connectEtcd(t, etcdUrl)];
     const etcdWatch = etcd.stream('Watch');

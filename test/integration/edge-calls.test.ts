@@ -261,12 +261,22 @@ test('a source bounds what mirrors ask of it', async (t) => {
     assert.ok((await codesOf(mirror, 35, { beat: {} })).includes('rate_limited'));
   });
 
+  await t.test('it refuses the stream of a mirror below cluster version 14, and names the remedy', async (own) => {
+    const mirror = await RawClient.open(own, clientPort);
+    mirror.send({ id: 2, mirror: { prefixes, beat: {} } });
+    const historyId = (await mirror.next())!.mirror!.pulse!.historyId!;
+    mirror.send({ id: 3, mirror: { prefixes, historyId, follow: { isCopy: true, credits: 1 } } });
+    const { error } = (await mirror.next())!;
+    assert.equal(error?.code, 'mirror_refused');
+    assert.match(error.message!, /run `cairn cluster upgrade` on the mirror/);
+  });
+
   await t.test('it refuses one edge too many, but no standby, and a place is free when an edge goes', async (own) => {
     const first = await RawClient.open(own, clientPort);
     first.send({ id: 2, mirror: { prefixes, beat: {} } });
     const historyId = (await first.next())!.mirror!.pulse!.historyId!;
     // With one credit a stream sends the end of its empty copy, and then waits.
-    const fields = { historyId, follow: { isCopy: true, credits: 1 } };
+    const fields = { historyId, follow: { isCopy: true, storesEtcd: true, credits: 1 } };
     const edges: RawClient[] = [];
     while (edges.length < MAX_EDGE_STREAMS / 10) edges.push(await RawClient.open(own, clientPort));
     const codes = await Promise.all(edges.map((edge) => codesOf(edge, 10, fields)));
@@ -368,7 +378,10 @@ test('writes through an edge of a source with users', async (t) => {
     const { settingsTag, historyId } = (await call(101, { beat: { withSettings: true } })).mirror!.pulse!;
     assert.ok((await call(102, { beat: { withSettings: true, settingsTag: settingsTag! } })).mirror?.pulse);
     assert.ok((await call(103, { beat: { isFresh: true } })).mirror?.pulse);
-    await call(104, { historyId: historyId!, follow: { isCopy: true, copyFrom: Buffer.alloc(1 << 20, 'a/') } });
+    await call(104, {
+      historyId: historyId!,
+      follow: { isCopy: true, storesEtcd: true, copyFrom: Buffer.alloc(1 << 20, 'a/') },
+    });
     const lines = (): string[] =>
       readFileSync(auditLog, 'utf8')
         .split('\n')

@@ -41,7 +41,7 @@ async function followAs(
   const client = await RawClient.open(t, node.clientPort, token);
   client.send({ id: 3, mirror: { ...mirror, beat: {} } });
   const historyId = (await client.next())!.mirror!.pulse!.historyId!;
-  client.send({ id: 2, mirror: { ...mirror, historyId, follow: { isCopy: true, credits: 1 } } });
+  client.send({ id: 2, mirror: { ...mirror, historyId, follow: { isCopy: true, storesEtcd: true, credits: 1 } } });
   assert.ifError((await client.next())!.error);
   return () => errorOf(client);
 }

@@ -154,12 +154,3 @@ export function recordEtcdFields(bytes: Uint8Array, start: number): EtcdFields {
     position: bytes[at + 24]! | (bytes[at + 25]! << 8),
   };
 }
-
-/** Returns the record in a form that releases below cluster version 14 can read. */
-export function withoutEtcdFields(record: Uint8Array): Uint8Array {
-  if (!hasEtcdFields(record, 0)) return record;
-  const payloadStart = recordPayloadStart(record, 0, record.length);
-  const plain = Buffer.concat([record.subarray(0, payloadStart - ETCD_FIELDS_BYTES), record.subarray(payloadStart)]);
-  plain[0]! &= ~FLAG_ETCD;
-  return plain;
-}

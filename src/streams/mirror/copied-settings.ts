@@ -17,7 +17,6 @@ import {
 } from '../../database/access/copied-access.js';
 import { areClockSteps, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
-import type { Features } from '../../base/versions.js';
 import { PLAIN } from '../../base/key-id.js';
 import { parseJsonText } from '../../base/parse-json.js';
 import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
@@ -41,7 +40,6 @@ export interface CopiedSettingsOptions {
   readonly schemas: Pick<Schemas, 'latest'>;
   readonly settings: Pick<Settings, 'copy' | 'current'>;
   readonly clusterId: string;
-  readonly features: Features;
   readonly membership: Pick<Membership, 'map'>;
   readonly encryptionKeys?: KeyList | undefined;
 }
@@ -49,7 +47,10 @@ export interface CopiedSettingsOptions {
 interface Copy {
   /** Null if the source never had a user. */
   readonly access: CopiedAccess | null;
-  /** Lacks the indexes of array positions, for which a mirror of an earlier release would reject the whole copy. */
+  /**
+   * Lacks the indexes of array positions. A mirror below cluster version 14 must not store those, and it adopts this
+   * copy before the source learns that version and rejects the stream.
+   */
   readonly schemas: CopiedSchemas;
   /** All indexes. Present only if `schemas` lacks some. */
   readonly allIndexes?: CopiedSchemas['indexes'];
@@ -59,7 +60,7 @@ interface Copy {
   readonly isEncrypted?: true;
   /** A backup is set up at the source. Only a standby is told. */
   readonly hasBackup?: true;
-  /** Absent if the source runs a release before 0.9.0. */
+  /** Absent while the exporting node has no cluster map. */
   readonly clusterVersion?: number | undefined;
 }
 
@@ -112,11 +113,6 @@ export class CopiedSettings {
     return map === null ? undefined : versionOf(map);
   }
 
-  /** Indexes of array positions begin with the same cluster version, so one new copy of the settings brings both. */
-  get storesRangeRules(): boolean {
-    return this.#options.features.has('etcd');
-  }
-
   /** The settings for an edge or a standby, as a linearizable read on any node of the source. */
   async export(isStandby: boolean): Promise<ExportedSettings> {
     const { access, schemas, settings, clusterId, encryptionKeys } = this.#options;
@@ -156,12 +152,12 @@ export class CopiedSettings {
     await settings.copy(AUTH_CONFIG, (current) => {
       if (!isCurrent() || (current === null && copy.access === null)) return null;
       const copied = copy.access ?? NO_ACCESS;
-      return adoptAccess(current, this.storesRangeRules ? withRangeRules(copied) : copied, clusterId, newKey);
+      return adoptAccess(current, withRangeRules(copied), clusterId, newKey);
     });
-    const schemas = this.#options.features.has('array-positions') ? withAllIndexes(copy) : copy.schemas;
+    const schemas = withAllIndexes(copy);
     await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, schemas) : null));
     const { clockSteps: steps } = copy;
-    if (steps !== undefined && this.#options.features.has('clock-steps')) {
+    if (steps !== undefined) {
       await settings.copy(CLOCK_STEPS, (current) =>
         isCurrent() && !isDeepStrictEqual(current?.steps, steps) ? { epoch: (current?.epoch ?? 0) + 1, steps } : null,
       );

@@ -18,8 +18,6 @@ export class PageSource {
    * the mirror would mistake a restart of the source for a rewind.
    */
   withheldTimeline: string | null = null;
-  /** Converts the rows of each page for a mirror of an older cluster version, or throws. */
-  convert: ((rows: Uint8Array) => Uint8Array) | null = null;
   readonly #watch: Watch;
   readonly #valuesAbove: Revision;
   readonly #isOfLineage: () => boolean;
@@ -56,7 +54,7 @@ export class PageSource {
         'unavailable',
         'the source was replaced, for example by a promoted standby, so the mirror must connect again',
       );
-    return this.convert === null ? page : { ...page, rows: this.convert(page.rows) };
+    return page;
   }
 
   async #nextPage(): Promise<Page | null> {

@@ -69,8 +69,8 @@ export class PageStore {
   }
 
   #open(follow: NonNullable<MirrorFields['follow']>): PageQueue {
-    const { open, host, features } = this.#options;
-    return open({ ...follow, partitions: host.groups.length, storesEtcd: features.has('etcd') });
+    const { open, host } = this.#options;
+    return open({ ...follow, partitions: host.groups.length, storesEtcd: true });
   }
 
   async #beginCopy(): Promise<void> {

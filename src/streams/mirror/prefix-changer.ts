@@ -3,7 +3,6 @@
 // could undo the change of the leader before it.
 
 import { CairnError } from '../../base/errors.js';
-import { featureMissing } from '../../base/versions.js';
 import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { afterPurge, isBlankEdge, prefixesText, withPrefixChange } from './prefix-change.js';
@@ -49,9 +48,6 @@ export class PrefixChanger {
     const { state } = this.#context.role;
     const prefixes = this.#wanted ?? (state.prefixChange && state.prefixes);
     if (prefixes === undefined) return null;
-    if (!this.#context.features.has('prefix-changes')) {
-      return featureMissing('prefix-changes', 'this edge keeps its prefixes, because changing them').message;
-    }
     const needs = 'the source must be reachable, and all nodes of this edge must run with that --mirror-prefix';
     return `the change to the prefixes ${prefixesText(prefixes)} has not finished: ${this.#steps.failure ?? needs}`;
   }
@@ -65,7 +61,7 @@ export class PrefixChanger {
   }
 
   #taskOf({ generation, prefixChange, divergence }: MirrorState): Task | null {
-    if (divergence !== null || !this.#context.features.has('prefix-changes')) return null;
+    if (divergence !== null) return null;
     const task = (request: PrefixRequest, next: (state: MirrorState) => MirrorState): Task => ({
       name: `${request.kind} ${generation}`,
       intervalMs: RETRY_MS,

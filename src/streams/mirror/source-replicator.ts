@@ -119,8 +119,6 @@ class Session {
   readonly #connection: SourceConnection;
   #generation = 0;
   #settingsTag = '';
-  /** Whether the settings were stored with range rules. After an upgrade, the mirror requests the settings again. */
-  #hasRangeRules = false;
   #queue: PageQueue | null = null;
   #ending: CairnError | null = null;
 
@@ -198,7 +196,7 @@ class Session {
   }
 
   async #heartbeat(isFresh: boolean, withSettings: boolean): Promise<HeartbeatResponse> {
-    const { clock, role, features, requestTimeoutMs } = this.#context;
+    const { clock, role, requestTimeoutMs } = this.#context;
     const sentMs = clock.monotonicMs();
     const { history, mark, copy } = role.state;
     const neededFrom = copy?.revision || mark?.revision || 0;
@@ -208,7 +206,7 @@ class Session {
       timeline,
       isFresh,
       withSettings,
-      settingsTag: this.#hasRangeRules === this.#context.copied.storesRangeRules ? this.#settingsTag : '',
+      settingsTag: this.#settingsTag,
       mark: mark?.revision ?? 0,
       neededFrom,
     };
@@ -230,8 +228,7 @@ class Session {
       instant: pulse.instant ?? 0,
       asOfMs: sentMs - (pulse.ageMs ?? 0),
       history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
-      // No token is stored before the upgrade, because a node of an earlier release would not keep the token current.
-      timeline: (features.has('timelines') && pulse.timeline) || undefined,
+      timeline: pulse.timeline || undefined,
       timelineEnd: pulse.timelineEnd
         ? { lastChange: pulse.timelineEnd.lastChange ?? 0, revision: pulse.timelineEnd.revision ?? 0 }
         : null,
@@ -256,9 +253,7 @@ class Session {
     if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
     if (pulse.nodes.length > 0) await this.#storeMembers(pulse.nodes);
     if (settings !== '') {
-      const { storesRangeRules } = this.#context.copied;
       await this.#adoptSettings(settings);
-      this.#hasRangeRules = storesRangeRules;
       this.#settingsTag = settingsTag;
     }
     const isAheadNew = Math.abs(aheadMs - (role.state.revisionsAheadMs ?? 0)) >= MIN_AHEAD_CHANGE_MS;

@@ -6,13 +6,11 @@ import type { Identity } from '../../database/access/identity.js';
 import { copyBytes } from '../../base/bytes.js';
 import { invalidRequest, CairnError, errorOrThrow } from '../../base/errors.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
-import { requireFeature } from '../../base/versions.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import { randomHex } from '../../ports/random.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { WatchOptions } from '../../database/watch/watches.js';
 import type { MirrorAnswer, MirrorFields } from './link.js';
-import { rowsForOlderEdge, rowsForOlderStandby } from './older-mirrors.js';
 import { PageSource } from './page-source.js';
 import type { Fences } from './standby/fence.js';
 import { isSealing } from './standby/stages.js';
@@ -85,8 +83,7 @@ export class Source {
 
   /** Authenticates and validates a mirror's request. `connected` is the user of the connection. Throws a CairnError. */
   admit(connected: Identity | null, { token, prefixes, standby, historyId }: MirrorFields): MirrorCaller {
-    const { access, features } = this.#context;
-    requireFeature(features, 'mirrors', 'a mirror of this cluster');
+    const { access } = this.#context;
     // A mirror receives all users and roles, so it must authenticate as soon as the cluster has a user.
     const identity = connected ?? (access.known.needsUser(true) ? access.known.identify(token ?? '') : null);
     const caller = { identity, prefixes: prefixes ?? [], standby: standby ?? '', historyId: historyId ?? '' };
@@ -203,6 +200,7 @@ export class Source {
 
   /** The caller must `close` the result. Rejects with `history_gone` if the mirror has to copy, or with `overloaded`. */
   async follow(caller: MirrorCaller, follow: NonNullable<MirrorFields['follow']>): Promise<PageSource> {
+    if (follow.storesEtcd !== true) throw mirrorTooOld();
     const stateFrom = copyBytes(follow.copyFrom ?? new Uint8Array(0));
     if (!this.#isFencedFor(caller.standby, caller.historyId)) await this.mustHaveHistory(caller);
     const { identity, prefixes } = caller;
@@ -233,7 +231,6 @@ export class Source {
     const pageBytes = this.#context.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfLineage, pageBytes);
     if (!isProvable) pages.withheldTimeline = this.#context.timelines.token;
-    if (follow.storesEtcd !== true) pages.convert = caller.standby === '' ? rowsForOlderEdge : rowsForOlderStandby;
     return pages;
   }
 
@@ -284,6 +281,15 @@ function pulseOf(
 /** A full disk is ignored, so that mirrors keep following a source that cannot write. */
 function unlessDiskFull(error: unknown): void {
   if (errorOrThrow(error).code !== 'disk_full') throw error;
+}
+
+/** A mirror below cluster version 14 would take a record with etcd's fields for damage. */
+function mirrorTooOld(): CairnError {
+  return new CairnError(
+    'mirror_refused',
+    "the source rejects this mirror, because the mirror's cluster version is too low: " +
+      "start the mirror's nodes with release 0.11.0, then run `cairn cluster upgrade` on the mirror",
+  );
 }
 
 function roleChanged(): CairnError {

@@ -128,7 +128,6 @@ export const MIRROR_STATE: SettingDefinition<MirrorState> = defineSetting({
   expected: 'the role of the cluster as a source or a mirror',
   isValid: ({ role, prefixes, generation }) =>
     (role === 'source' || role === 'mirror') && Array.isArray(prefixes) && Number.isSafeInteger(generation),
-  feature: 'mirrors',
   // A restored cluster has new revisions, so it must not continue this lineage.
   backup: false,
 });

@@ -11,7 +11,6 @@ import {
 } from '../../../src/database/access/auth-config.js';
 import { Authenticator } from '../../../src/database/access/authenticator.js';
 import type { CairnError } from '../../../src/base/errors.js';
-import { FEATURE_VERSIONS, featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { SettingDefinition, Versioned } from '../../../src/replication/cluster/settings.js';
 import { CopiedSettings } from '../../../src/streams/mirror/copied-settings.js';
 import { prefixRulesOf } from '../../../src/database/schemas/prefix-rule.js';
@@ -33,13 +32,12 @@ class Cluster {
   readonly known: Authenticator;
   readonly copied: CopiedSettings;
 
-  constructor(clusterId: string, version = HIGHEST_VERSION) {
+  constructor(clusterId: string) {
     const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
     const options = { isForced: false, maxAgeMs: Infinity, foreign: null, isBehind: false };
     this.known = new Authenticator({ ...options, clusterId, clock });
     this.copied = new CopiedSettings({
       clusterId,
-      features: featuresOf(version),
       membership: { map: null },
       access: { latest: async () => this.config, newKey },
       schemas: { latest: async () => this.set },
@@ -105,12 +103,12 @@ function peopled(clusterId = 'a'): Cluster {
   return cluster;
 }
 
-test('a mirror copies an index of array positions only if its cluster version allows that', async () => {
+test('a mirror copies an index of array positions, which the export keeps from a mirror below version 14', async () => {
   const source = peopled();
   source.addIndex('first', '$.loc[0]');
   source.addIndex('plain', 'loc');
-  const earlier = await new Cluster('b', FEATURE_VERSIONS['array-positions'] - 1).follow(source, false);
-  assert.deepEqual(Object.keys(earlier.ids), ['plain']);
+  const { schemas } = JSON.parse((await source.copied.export(false)).json()) as { schemas: object };
+  assert.doesNotMatch(JSON.stringify(schemas), /first/);
   assert.deepEqual(Object.keys((await new Cluster('c').follow(source, false)).ids), ['first', 'plain']);
 });
 
@@ -121,7 +119,7 @@ test('no export has a seed, and only that for a standby has password hashes', as
   assert.deepEqual([forEdge.json().includes(HASH), forStandby.json().includes(HASH)], [false, true]);
 });
 
-test('a mirror below cluster version 14 gets all rules but those for ranges', async () => {
+test('a mirror copies the rules for ranges, which the export keeps from a mirror below version 14', async () => {
   const source = peopled();
   const allow = [
     { start: 'a', end: 'c%FF', rights: ['read'] },
@@ -130,9 +128,8 @@ test('a mirror below cluster version 14 gets all rules but those for ranges', as
   source.change({ what: 'role', role: { name: 'clerk', allow } });
   const verdicts = (mirror: Cluster): string[] => ['b', 'd', 'k'].map((key) => mirror.verdict(source.login(), key));
   assert.deepEqual(verdicts(await new Cluster('e').follow(source, false)), ['ok', 'forbidden', 'ok']);
-  const older = await new Cluster('e', 13).follow(source, false);
-  assert.deepEqual(verdicts(older), ['forbidden', 'forbidden', 'ok']);
-  assert.doesNotMatch(JSON.stringify(older.config), /"start"/);
+  const { access } = JSON.parse((await source.copied.export(false)).json()) as { access: AuthConfig };
+  assert.doesNotMatch(JSON.stringify(access.roles), /"start"/);
 });
 
 test('an edge stores no hash and can sign nothing, even if it is sent the export for a standby', async () => {

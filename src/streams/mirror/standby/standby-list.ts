@@ -43,7 +43,6 @@ const STANDBYS = defineSetting<StoredList>({
   name: 'standbys',
   expected: 'the standbys of a source',
   isValid: ({ historyId, standbys }) => typeof historyId === 'string' && standbys.every(isListedStandby),
-  feature: 'mirrors',
   backup: false,
 });
 

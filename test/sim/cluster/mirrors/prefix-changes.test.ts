@@ -6,7 +6,7 @@ import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.
 import { hashKey } from '../../../../src/database/commands/key.js';
 import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
 import { COLORS, rangeOf } from '../../../../sim/cluster/mirrors/clients.js';
-import { ALL_PREFIXES, staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { ALL_PREFIXES, staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
 import { DAY_MS, stateOf } from './promotion-stories.js';
 
 const STALE = { consistency: 'stale' } as const;
@@ -101,20 +101,3 @@ for (const stage of ['dropping', 'purging', 'adding'] as const) {
       await change(world, world.prefixes);
     }));
 }
-
-test('an edge below cluster version 13 changes its prefixes after the upgrade', () => {
-  const story: Story = async (world) => {
-    const { b } = world;
-    b.following = { ...b.following!, prefixes: ['b/'] };
-    b.moreOptions = { highestVersion: 12 };
-    await world.put('a/1', 1);
-    await world.startMirror();
-    b.moreOptions = {};
-    await restartWith(world, world.prefixes);
-    await world.pass(3000);
-    assert.match(b.status().warnings!.join(), /keeps its prefixes.*cairn cluster upgrade/);
-    await world.run(b.node.upgrade.run());
-    await world.until('the change ends', () => hasChanged(world));
-  };
-  return staged({}, story, { startsMirror: false });
-});
