@@ -167,7 +167,7 @@ export interface ZoneStatus extends ZoneFacts {
 
 export interface ZoneFacts {
   /** Placement follows the zones only in the state `active`. */
-  readonly state: 'active' | 'incomplete' | 'needs_upgrade';
+  readonly state: 'active' | 'incomplete';
   readonly leaderZone: string | null;
   readonly nodesWithoutZone: readonly string[];
   /** Sorted by name. */
@@ -207,7 +207,6 @@ export interface ZoneRoundTrip {
 }
 
 export const ZONE_WARNING_CODES = [
-  'needs_upgrade',
   'nodes_without_zone',
   'zone_down',
   'must_not_fail',

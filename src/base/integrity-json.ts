@@ -28,8 +28,8 @@ export interface DamagedFileJson {
 export interface DamagedReplicaJson {
   /** Null for the meta group. */
   readonly partition: number | null;
-  /** `waiting`: the repair has failed, and is retried. `needs_upgrade`: the other nodes are too old for repairs. */
-  readonly state: 'repairing' | 'waiting' | 'needs_upgrade';
+  /** `waiting`: the repair has failed, and is retried. */
+  readonly state: 'repairing' | 'waiting';
   /** True if the group has no other member, so that waiting cannot help. */
   readonly isOnlyReplica: boolean;
 }

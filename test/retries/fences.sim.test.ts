@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { MEMBERSHIP } from '../../src/replication/cluster/members/requests.js';
 import { PeerStage } from './peer-stage.js';
 
 async function started(t: TestContext): Promise<PeerStage> {
@@ -19,12 +18,4 @@ test('concurrent changes of the cluster map all succeed, although each moves the
   );
   const epochs = (await stage.run(Promise.all(changes))).map(({ map }) => map.epoch);
   assert.equal(Math.max(...epochs), epoch + changes.length);
-});
-
-test('the leader accepts a change without a fence, as release 0.6.0 sends it', async (t) => {
-  const stage = await started(t);
-  const { caller, leader } = stage;
-  const request = { kind: 'weight', nodeId: 'n1', weight: 2 } as const;
-  await stage.run(caller.peers.call(MEMBERSHIP, leader.identity.nodeId, request, 2000));
-  await stage.until('the map has the weight', () => leader.membership.map!.nodes[0]!.weight === 2, 1000);
 });

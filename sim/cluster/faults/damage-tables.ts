@@ -52,15 +52,14 @@ export const damageTables: Inflict = (cluster, prng) => {
   };
 };
 
-/** Whether the cluster version has repairs, and each group has three voters on nodes that will come back. */
+/** Whether each group has three voters on nodes that will come back. */
 function isRepairable({ hosts }: SimCluster): boolean {
   return hosts.every(({ isOut, running }) => {
     if (isOut || running === null) return !isOut;
-    const { version, host } = running.node;
-    const hasCopies = host.allGroups.every(
+    const { host } = running.node;
+    return host.allGroups.every(
       ({ appliedIndex, isPresent, raft }) => !isPresent || appliedIndex === 0 || raft.configuration.voters.length >= 3,
     );
-    return hasCopies && version.has('table-repair');
   });
 }
 

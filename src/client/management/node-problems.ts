@@ -80,11 +80,6 @@ function linkProblem(id: string, others: readonly string[]): NodeProblem {
 }
 
 function damageProblems(id: string, { damagedTables, damagedReplicas }: IntegrityJson): NodeProblem[] {
-  if (damagedReplicas.some(({ state }) => state === 'needs_upgrade')) {
-    const advice =
-      'The repair needs a newer release on the other nodes. Upgrade all nodes, and run `cairn cluster upgrade`.';
-    return [{ kind: 'damaged', summary: `${id} has damaged data in ${groupNames(damagedReplicas)}`, advice }];
-  }
   const waiting = damagedReplicas.filter(({ state }) => state === 'waiting');
   if (waiting.length > 0) {
     const summary = `${id} has damaged data in ${groupNames(waiting)}, and cannot fetch the lost keys from another replica`;

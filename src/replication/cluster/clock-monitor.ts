@@ -31,7 +31,6 @@ export const CLOCK_STEPS: SettingDefinition<RecordedSteps> = defineSetting({
   name: 'clock-steps',
   expected: 'the steps of the wall clock',
   isValid: ({ steps }) => areClockSteps(steps),
-  feature: 'clock-steps',
   // The steps describe the revisions of the backup. A restore must not give them to another cluster.
   backup: { members: (recorded) => (recorded?.steps.some(isBehind) === true ? { clockSteps: recorded.steps } : {}) },
 });
@@ -91,7 +90,7 @@ export class ClockMonitor {
   }
 
   #check(): void {
-    const { engine, host, features, settings, isOff } = this.#options;
+    const { engine, host, settings, isOff } = this.#options;
     if (isOff?.() === true) return;
     if (settings.role.isMirror) return this.#forgetOwnClock();
     if (engine.clockSteps.length > 0) this.#followLogs();
@@ -101,7 +100,7 @@ export class ClockMonitor {
     this.#last = sample;
     if (this.#areUnrecordedObsolete(sample)) this.#setUnrecorded(NO_STEPS);
     if (!this.#explains(engine.clockSteps, sample) || this.#hasJumpedAhead(last, sample)) this.#add(last, sample);
-    const mustRecord = this.#unrecorded.length > 0 && host.meta.isServing && features.has('clock-steps');
+    const mustRecord = this.#unrecorded.length > 0 && host.meta.isServing;
     if (mustRecord && !this.#isRecording) void this.#record();
   }
 

@@ -75,7 +75,6 @@ export async function singletonJob<Plan extends Versioned, Run extends JobRun, S
     name: `job-owner/${spec.name}`,
     expected: 'the owner of a job',
     isValid: ({ nodeId }) => nodeId === null || typeof nodeId === 'string',
-    feature: 'job-owners',
     backup: false,
   });
   return new SingletonJob(context, await settings.open(definition), spec);
@@ -219,13 +218,8 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
 
   /** Moves the job to a node that can run it, if its owner can't or is unfit. An unfit node is the last resort. */
   async #handOver(owner: string, epoch: number, plan: Plan): Promise<void> {
-    const { host, features, clock, random, logger } = this.#context;
-    // Below cluster version 6 every job runs on the leader, so the leadership has to move.
-    const movesLeader = !features.has('job-owners');
-    const { configuration } = host.meta.raft;
-    const others = configuration.members
-      .filter(({ id, nodeId }) => nodeId !== owner && (!movesLeader || configuration.isVoter(id)))
-      .map(({ nodeId }) => nodeId);
+    const { host, clock, random, logger } = this.#context;
+    const others = host.meta.raft.configuration.members.map(({ nodeId }) => nodeId).filter((id) => id !== owner);
     const canRun = (nodeId: string): Promise<boolean> =>
       succeedsWithin(clock, this.#spec.call(nodeId, { kind: 'find', plan }, CALL_TIMEOUT_MS), CALL_TIMEOUT_MS);
     const isOwnerUnfit = !host.health.isFit(owner);
@@ -239,8 +233,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     const candidates = healthy.length > 0 ? healthy : able;
     // Choose randomly, so that the job does not keep returning to a node that passes the check and then fails.
     const peer = candidates[random.uint32() % candidates.length]!;
-    if (movesLeader) host.leadership.give(host.meta, peer);
-    else await this.#assign(epoch, peer);
+    await this.#assign(epoch, peer);
     const unfitness = host.health.isHealthy(owner) ? 'has a broken link while it runs' : 'is too slow for';
     const problem = leavesUnfitOwner ? unfitness : 'cannot run';
     const text = `node ${owner} ${problem} the ${this.#spec.name}, so node ${peer} takes over`;

@@ -91,7 +91,7 @@ export function jsonRpc<Request extends { readonly kind: string }, Response exte
 
 /** A request that is sent with `RpcEndpoint.callLeader`. */
 export interface Fenced {
-  /** Absent from releases up to 0.6.0, and if a node calls itself, because such an attempt is never abandoned. */
+  /** Absent if a node calls itself, because such an attempt is never abandoned. */
   readonly fence?: number | undefined;
 }
 

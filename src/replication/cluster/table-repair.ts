@@ -22,7 +22,7 @@ const LAST_PAUSE_MS = 30_000;
 
 export type TableRepairOptions = Pick<
   ClusterContext,
-  'nodeId' | 'host' | 'engine' | 'features' | 'ask' | 'serve' | 'clock' | 'random' | 'logger'
+  'nodeId' | 'host' | 'engine' | 'ask' | 'serve' | 'clock' | 'random' | 'logger'
 > & {
   /** The size of the pages that this node sends. A page must fit into one response. */
   readonly pageBytes?: number | undefined;
@@ -30,8 +30,6 @@ export type TableRepairOptions = Pick<
 };
 
 export class TableRepair {
-  /** True if no node could send the latest page, and one of the nodes runs a release that cannot send pages. */
-  needsUpgrade = false;
   readonly #options: TableRepairOptions;
   readonly #unsubscribe: () => void;
   /** How often the repair of each table has failed, by file number. */
@@ -148,27 +146,23 @@ export class TableRepair {
   }
 
   async #askMembers(group: Group, request: RepairRequest): Promise<RepairPage> {
-    const { nodeId: ownId, host, features, ask } = this.#options;
-    const members = features.has('table-repair') ? group.raft.configuration.members : [];
+    const { nodeId: ownId, host, ask } = this.#options;
+    const { members } = group.raft.configuration;
     const others = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== ownId);
     // The leader is intact if any voter is. But a node that has failed to send a page could delay every further page.
     const first = others.find((nodeId) => nodeId === this.#lastSource) ?? host.leaderOf(group);
     others.sort((a, b) => Number(b === first) - Number(a === first));
     const reasons: string[] = [];
-    let needsUpgrade = false;
     for (const nodeId of others) {
       try {
         const page = await ask(REPAIR, nodeId, request, PAGE_TIMEOUT_MS);
         this.#lastSource = nodeId;
-        this.needsUpgrade = false;
         return page;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
-        needsUpgrade ||= error.code === 'not_implemented';
         reasons.push(`; ${nodeId}: ${error.message}`);
       }
     }
-    this.needsUpgrade = needsUpgrade;
     throw new CairnError('unavailable', `no other replica of ${group.name} can send the lost keys${reasons.join('')}`);
   }
 

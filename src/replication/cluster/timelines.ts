@@ -52,7 +52,6 @@ const TIMELINES: SettingDefinition<StoredTimelines> = defineSetting({
   name: 'timelines',
   expected: 'the starts of the nodes',
   isValid: ({ timelines }) => timelines.length > 0 && timelines.every(({ epoch }) => Number.isSafeInteger(epoch)),
-  feature: 'timelines',
   backup: false,
 });
 
@@ -139,7 +138,6 @@ export class Timelines {
   }
 
   async #store(): Promise<void> {
-    if (!this.#options.features.has('timelines')) return;
     await this.#setting.update((stored) => {
       const epoch = (stored?.epoch ?? 0) + 1;
       const all = stored?.timelines ?? [];

@@ -9,7 +9,6 @@
 import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { ReplicaRange } from '../../storage/log/segment.js';
 import type { Timer } from '../../ports/clock.js';
@@ -53,7 +52,6 @@ export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<
   /** The index is the partition. */
   readonly groups: readonly Group[];
   readonly logWatch: LogMonitor;
-  readonly features: Features;
   readonly links: HealthLinks & { readonly roundTrips: Pick<RoundTrips, 'longestMs'> };
   readonly requestTimeoutMs: number;
   /** How often Raft's cores get a tick. */

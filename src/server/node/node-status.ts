@@ -1,4 +1,4 @@
-import { reportsEncryption, WITHOUT_KEYS } from '../api/management/encryption-progress.js';
+import { WITHOUT_KEYS } from '../api/management/encryption-progress.js';
 import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
 import type { LeaderCache, HeardReport } from '../../replication/cluster/members/leader-cache.js';
 import type { PeerTransport } from '../../replication/peers/transport.js';
@@ -73,7 +73,7 @@ export function peerStatus(peers: PeerTransport, health: ClusterHealth, nodeId: 
     ...(lastSeenAtMs !== null && { lastSeenAtMs }),
     ...healthMembers(health, nodeId),
     ...(highestVersion !== null && { highestVersion }),
-    ...(reportsEncryption(highestVersion) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),
+    ...(peers.isUp(nodeId) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),
   };
 }
 

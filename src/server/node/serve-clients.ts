@@ -308,7 +308,6 @@ function etcdOptions(node: Node, options: ClientOptions, shared: SharedOptions):
     queuePool: options.queuePool,
     etcd: node.etcd,
     feeds: node.feeds,
-    features: node.version,
     peers: node.peers,
     membership: node.membership,
   };

@@ -24,13 +24,12 @@ export function observeIntegrity(
   );
   metrics.gauge(
     'cairn_damaged_replicas',
-    'Damaged replicas by state: repairing, waiting (for a replica with the lost keys, or for disk space) or needs_upgrade',
+    'Damaged replicas by state: repairing, or waiting (for a replica with the lost keys, or for disk space)',
     ['state'],
     () =>
       samplesBy('state', {
         repairing: replicasIn('repairing'),
         waiting: replicasIn('waiting'),
-        needs_upgrade: replicasIn('needs_upgrade'),
       }),
   );
   metrics.counterOf('cairn_repaired_replicas_total', 'Damaged replicas repaired', () => status().repairedReplicas);

@@ -8,7 +8,6 @@ import { slowDownLog } from '../../../sim/cluster/faults/slow-node.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { ZonedCluster } from '../../../sim/cluster/zones/zoned-cluster.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import { MIN_RECOVERY_MS } from '../../../src/replication/groups/health/verdict.js';
 import { requestSplit } from '../../database/splits/splitting.js';
 
@@ -205,17 +204,6 @@ test('if every voter of a partition has a broken link, its leader stays, and ser
   assert.equal(world.cluster.leaderOf(0), leader);
   await world.servesWithoutElections(hosts.filter((host) => host !== cutOff));
   assert.equal(await world.run(world.put(cutOff!, 'key', 'value')), 'unavailable');
-});
-
-test('beside an earlier release, which names no unreached peers, a dead node is no broken link', async (t) => {
-  const world = new Stage('aaa', 1);
-  t.after(() => world.cluster.stopAll());
-  world.host('n1').highestVersion = FEATURE_VERSIONS['broken-links'] - 1;
-  await world.start();
-  world.cluster.kill(world.host('n3'), 'exit');
-  await world.scheduler.runFor(BROKEN_LINK_GRACE_MS);
-  const { unreached, brokenLinks } = world.host('n2').running!.node.host.health.report;
-  assert.deepEqual([unreached, brokenLinks], [undefined, undefined]);
 });
 
 test('a node that is down, or cut off from all others, is no broken link', async (t) => {

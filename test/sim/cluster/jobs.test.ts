@@ -4,7 +4,6 @@ import { starve } from '../../../sim/cluster/faults/slow-node.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
 import type { ClusterContext } from '../../../src/replication/cluster/context.js';
 import {
   singletonJob,
@@ -110,11 +109,10 @@ interface Staged {
   readonly others: readonly [Host, Host];
 }
 
-async function start(t: TestContext, release = HIGHEST_VERSION): Promise<Staged> {
+async function start(t: TestContext): Promise<Staged> {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });
   t.after(() => world.cluster.stopAll());
   const { hosts } = world.cluster;
-  for (const host of hosts) host.highestVersion = release;
   await world.run(world.cluster.startAll());
   await world.until('the meta group has a leader', () => world.metaLeader() !== undefined, SETTLE_MS);
   const leader = world.metaLeader()!;
@@ -199,13 +197,6 @@ test('a named owner keeps its job when one call fails in each of two terms of a 
   await moveLeader(others[1], leader);
   await world.run(world.cluster.sleep(3000));
   assert.deepEqual([job.failsOnce, job.runners], [null, [others[0].name]]);
-});
-
-test('below cluster version 6 a hand-over moves the leadership, and names no owner', async (t) => {
-  const { world, others } = await start(t, LOWEST_VERSION);
-  const job = await new PickyJob(others[1].name).open(world);
-  await settle(world, job);
-  assert.deepEqual([world.metaLeader(), job.onNode.get(others[1])!.namedOwner], [others[1], null]);
 });
 
 test('a job that no node can run stays where it is, and is restarted with growing pauses', async (t) => {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
-import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { MapRequest } from '../../../src/replication/cluster/members/requests.js';
 import { zonesApply } from '../../../src/replication/cluster/members/zones.js';
 import type { Group } from '../../../src/replication/groups/group.js';
@@ -129,28 +128,6 @@ test('Rule zones-count-together: a rolling restart with zones moves data once, a
   await world.restart(world.host('n1'), '');
   assert.ok(zonesApply(world.metaLeader()!.running!.node.membership.map!), 'a forgotten flag does not end zones');
   assert.deepEqual(world.replicas, spread);
-  await check();
-});
-
-test('Rule nothing-new-before-the-version: zones are only shown at version 8, and the upgrade turns them on', async (t) => {
-  const world = new World(t, 'aabbc', 0);
-  const old = world.host('n5');
-  old.highestVersion = FEATURE_VERSIONS.zones - 1;
-  await world.start();
-  await world.spread(/^...$/, /^.....$/);
-  const check = await world.fill();
-  const before = world.replicas;
-  old.highestVersion = HIGHEST_VERSION;
-  await world.restart(old, 'c');
-  const { membership, peers, upgrade } = world.host('n1').running!.node;
-  assert.equal(peers.zoneOf('n4'), 'b');
-  assert.doesNotMatch(JSON.stringify(membership.map), /zone/i);
-  await assert.rejects(world.ask({ kind: 'leader-zone', zone: 'a' }), { code: 'not_implemented' });
-  assert.deepEqual(world.replicas, before);
-
-  await world.run(upgrade.run());
-  await world.spread(ONE_IN_EACH, FIVE_IN_THREE);
-  world.assertMovedOnce(before);
   await check();
 });
 

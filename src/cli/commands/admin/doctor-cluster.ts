@@ -21,7 +21,6 @@ export interface Finding {
 
 const VERSION_CHECK = 'cluster version';
 const ZONE_CHECKS: Readonly<Record<ZoneWarning['code'], string>> = {
-  needs_upgrade: 'zones in use',
   nodes_without_zone: 'zones of nodes',
   zone_down: 'zones up',
   must_not_fail: 'zone loss',

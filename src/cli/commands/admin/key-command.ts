@@ -122,9 +122,9 @@ async function runStatus(terminal: Terminal, options: Options): Promise<void> {
     nodes: nodes.map(({ id, answered, reason, encryption }) => ({ id, answered, reason, ...encryption })),
   };
   const rows = (size: (bytes: number) => string): string[][] =>
-    nodes.map(({ id, answered, encryption }) =>
+    nodes.map(({ id, encryption }) =>
       encryption === undefined
-        ? [id, answered ? 'older release' : 'no answer', '-', '-']
+        ? [id, 'no answer', '-', '-']
         : [id, encryption.key, encryption.neededKeys.join(',') || '-', size(encryption.bytesLeft)],
     );
   const header = ['NODE', 'KEY', 'NEEDED KEYS', 'BYTES LEFT'];

@@ -53,7 +53,9 @@ const SILENT_TICKS = 4;
 const KEPT_MS = 30_000;
 
 export interface MembershipOptions
-  extends ClusterContext, MembershipControllerOptions, RebalancerOptions, Pick<NodeZonesOptions, 'zone' | 'peers'> {
+  extends ClusterContext, MembershipControllerOptions, RebalancerOptions, Pick<NodeZonesOptions, 'peers'> {
+  /** The value of `--zone`. */
+  readonly zone?: string;
   readonly clusterId: string;
   /** What the map should say of this node. */
   readonly descriptor: () => NodeDescriptor;

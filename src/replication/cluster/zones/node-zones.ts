@@ -1,5 +1,5 @@
 import type { ZoneStatus } from '../../../base/cluster-json.js';
-import type { ClusterMap, MapNode } from '../members/cluster-map.js';
+import type { ClusterMap } from '../members/cluster-map.js';
 import type { LeaderCache } from '../members/leader-cache.js';
 import { placementOf } from '../members/node-report.js';
 import type { VoterSets } from './zone-loss.js';
@@ -9,22 +9,20 @@ import type { Group } from '../../groups/group.js';
 import type { PeerTransport } from '../../peers/transport.js';
 import type { ClusterContext } from '../context.js';
 
-export interface NodeZonesOptions extends Pick<ClusterContext, 'nodeId' | 'host' | 'features'> {
-  /** The value of `--zone`. */
-  readonly zone?: string;
-  readonly peers: Pick<PeerTransport, 'isUp' | 'roundTripMs' | 'zoneOf'>;
+export interface NodeZonesOptions extends Pick<ClusterContext, 'nodeId' | 'host'> {
+  readonly peers: Pick<PeerTransport, 'isUp' | 'roundTripMs'>;
   readonly directory: Pick<LeaderCache, 'report'>;
 }
 
 /** The zones as this node sees them now. Null while no node of the map has one. */
 export function nodeZones(options: NodeZonesOptions, map: ClusterMap | null): ZoneStatus | null {
-  if (map === null || map.nodes.every((node) => zoneOf(options, node) === null)) return null;
-  const { nodeId: self, host, features, peers, directory } = options;
+  if (map === null || map.nodes.every(({ zone }) => zone === undefined)) return null;
+  const { nodeId: self, host, peers, directory } = options;
   const nodes = map.nodes.map((node): ZoneNode => {
     const { nodeId: id, state, weight } = node;
     return {
       id,
-      zone: zoneOf(options, node),
+      zone: node.zone ?? null,
       isUp: id === self || peers.isUp(id),
       weight: state === 'draining' || state === 'leaving' ? 0 : weight,
       roundTripMs: id === self ? null : peers.roundTripMs(id),
@@ -36,14 +34,7 @@ export function nodeZones(options: NodeZonesOptions, map: ClusterMap | null): Zo
     voters: { meta: ownVoters(host.meta), partitions: host.groups.map((group) => newestVoters(group, directory)) },
     leaders: host.groups.map((group) => host.leaderOf(group)),
     leaderZone: map.leaderZone ?? null,
-    isUpgraded: features.has('zones'),
   });
-}
-
-/** Before the upgrade the map has no zones, so only the nodes that are connected can name theirs. */
-function zoneOf({ nodeId: self, zone = '', features, peers }: NodeZonesOptions, node: MapNode): string | null {
-  if (features.has('zones')) return node.zone ?? null;
-  return node.nodeId === self ? zone || null : peers.zoneOf(node.nodeId);
 }
 
 function ownVoters({ isPresent, raft }: Group): VoterSets | null {

@@ -14,14 +14,10 @@ const MIN_ZONES = 3;
 
 /** Says in plain sentences which zones may fail. */
 export function summaryOf(facts: ZoneFacts): string {
-  const { state, nodesWithoutZone, items } = facts;
+  const { nodesWithoutZone, items } = facts;
   if (nodesWithoutZone.length > 0) return `Zones are not in use yet: ${withoutZone(facts)}.`;
   const down = items.filter(isDown);
-  return [
-    ...(state === 'needs_upgrade' ? ['Zones are not in use until `cairn cluster upgrade`.'] : []),
-    ...(down.length === 0 ? [] : [`${silent(down)}.`]),
-    lossSentence(facts),
-  ].join(' ');
+  return [...(down.length === 0 ? [] : [`${silent(down)}.`]), lossSentence(facts)].join(' ');
 }
 
 function lossSentence({ items, stopped, unknownGroups }: ZoneFacts): string {
@@ -38,7 +34,6 @@ export function warningsOf(facts: ZoneFacts): ZoneWarning[] {
   // Until every node has a zone, the zones have neither their final number nor their final size.
   const isComplete = facts.nodesWithoutZone.length === 0;
   const messages: Record<ZoneWarning['code'], string | null> = {
-    needs_upgrade: needsUpgrade(facts),
     nodes_without_zone: isComplete ? null : lacksZones(facts),
     zone_down: zoneDown(facts),
     must_not_fail: isComplete ? mustNotFail(facts) : null,
@@ -47,11 +42,6 @@ export function warningsOf(facts: ZoneFacts): ZoneWarning[] {
     slow_round_trip: slowRoundTrip(facts),
   };
   return ZONE_WARNING_CODES.flatMap((code) => (messages[code] === null ? [] : { code, message: messages[code] }));
-}
-
-function needsUpgrade({ state }: ZoneFacts): string | null {
-  if (state !== 'needs_upgrade') return null;
-  return 'Replicas are placed without regard to zones at this cluster version. Run `cairn cluster upgrade`.';
 }
 
 function lacksZones(facts: ZoneFacts): string {
@@ -133,10 +123,8 @@ function silent(items: readonly ZoneEntry[]): string {
   return `${zones(items)} ${items.length === 1 ? 'does' : 'do'} not answer`;
 }
 
-function withoutZone({ state, nodesWithoutZone: ids }: ZoneFacts): string {
-  const [have, are] = ids.length === 1 ? ['has', 'is'] : ['have', 'are'];
-  // Before the upgrade, the zone of a node is known only while it is connected.
-  return `${listed(ids)} ${have} no zone${state === 'needs_upgrade' ? ` or ${are} down` : ''}`;
+function withoutZone({ nodesWithoutZone: ids }: ZoneFacts): string {
+  return `${listed(ids)} ${ids.length === 1 ? 'has' : 'have'} no zone`;
 }
 
 function unknownVoters(count: number): string {

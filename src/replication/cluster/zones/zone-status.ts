@@ -9,7 +9,7 @@ import { summaryOf, warningsOf } from './zone-messages.js';
 /** A member of the cluster as this node sees it. */
 export interface ZoneNode {
   readonly id: string;
-  /** Null: it has none, or this node does not know it. */
+  /** Null if the node has no zone. */
   readonly zone: string | null;
   readonly isUp: boolean;
   /** 0 for a node that drains or leaves. */
@@ -25,8 +25,6 @@ export interface ZoneInputs {
   /** The leader of each partition, or null. */
   readonly leaders: readonly (string | null)[];
   readonly leaderZone: string | null;
-  /** The cluster version has the feature `zones`. */
-  readonly isUpgraded: boolean;
 }
 
 /** Needs at least one node with a zone. */
@@ -35,9 +33,8 @@ export function zoneStatus(inputs: ZoneInputs): ZoneStatus {
   const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted((a, b) => (a < b ? -1 : 1));
   const nodesWithoutZone = nodes.filter(({ zone }) => zone === null).map(({ id }) => id);
   const unknownGroups = [voters.meta, ...voters.partitions].filter((sets) => sets === null).length;
-  const complete = nodesWithoutZone.length === 0 ? 'active' : 'incomplete';
   return withMessages({
-    state: inputs.isUpgraded ? complete : 'needs_upgrade',
+    state: nodesWithoutZone.length === 0 ? 'active' : 'incomplete',
     leaderZone,
     nodesWithoutZone,
     items: names.map((name) => entryOf(name, inputs, unknownGroups === 0)),

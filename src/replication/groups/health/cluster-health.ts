@@ -9,7 +9,6 @@
 
 import type { Logger } from '../../../base/logger.js';
 import type { HealthReport, Latencies, SlowCause, Slowness } from '../../../base/slowness.js';
-import type { Features } from '../../../base/versions.js';
 import type { Clock } from '../../../ports/clock.js';
 import { BrokenLinks } from './broken-links.js';
 import { isMuchSlower, Verdict, type Measurement } from './verdict.js';
@@ -47,7 +46,6 @@ export interface ClusterHealthOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
   readonly links: HealthLinks;
-  readonly features: Features;
 }
 
 /** What this node knows of its own health, and of the health of its peers. */
@@ -227,8 +225,7 @@ export class ClusterHealth {
 
   /** Each direction has its own connection, and a firewall may block only one of them. */
   #checkLinks(nowMs: number): void {
-    const { links, features } = this.#options;
-    if (!features.has('broken-links')) return;
+    const { links } = this.#options;
     const heard = [...this.#reports].filter(([nodeId]) => this.hears(nodeId));
     const reached = heard.filter(
       ([nodeId]) => links.isResponding(nodeId) && nowMs - this.#heardMs.get(nodeId)! <= MAX_PING_GAP_MS,

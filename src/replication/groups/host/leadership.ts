@@ -188,7 +188,7 @@ export class Leadership {
   }
 
   /**
-   * Called when the connection to a node is lost. A node of an older release does not announce its shutdown, so
+   * Called when the connection to a node is lost. A node that crashes announces no shutdown, so
    * transfers to it fail. That backoff must not keep a node of the leader zone from leading after its restart.
    */
   peerDown(nodeId: string): void {

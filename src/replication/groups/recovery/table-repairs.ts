@@ -2,7 +2,6 @@
 // voters and continue to apply entries. This file tells their cores about the damage, so that intact members lead and
 // serve until the holes are repaired (cluster/table-repair.ts). See raft/README.md, "A member with damaged rows".
 
-import type { Features } from '../../../base/versions.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import type { Group } from '../group.js';
 import type { ReplicaChanges } from '../host/replica-changes.js';
@@ -13,7 +12,6 @@ export interface TableRepairsOptions {
   readonly engine: Pick<Engine, 'damage'>;
   readonly loop: TurnLoop;
   readonly changes: Pick<ReplicaChanges, 'forget'>;
-  readonly features: Features;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -57,12 +55,12 @@ export class TableRepairs {
     for (const group of groups) {
       if (!group.isPresent && engine.damage.replicas.has(group.replicaId)) changes.forget(group).catch(onFatal);
     }
-    // The cluster version or the members of a group may have changed.
+    // The members of a group may have changed.
     this.#update();
   }
 
   #update(): void {
-    const { groups, engine, features, loop } = this.#options;
+    const { groups, engine, loop } = this.#options;
     const hasRemovedTable = engine.damage.removedCount > this.#removedTables;
     this.#removedTables = engine.damage.removedCount;
     for (const group of groups) {
@@ -73,7 +71,6 @@ export class TableRepairs {
         this.#stalled.delete(group);
         if (hasRemovedTable) this.repairedCount++;
       }
-      if (!features.has('table-repair')) continue;
       group.isBeingRepaired = isDamaged && raft.configuration.members.length > 1 && !this.#stalled.has(group);
       if (raft.isDamaged === isDamaged) continue;
       raft.reportDamage(isDamaged);

@@ -3,7 +3,6 @@
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
-import { featureMissing, type Features } from '../../../base/versions.js';
 import type { Identity } from '../../../database/access/identity.js';
 import { etcdError } from '../../../database/commands/etcd/errors.js';
 import type { HasHeader } from '../../../encoding/codec/etcd-messages.js';
@@ -24,7 +23,6 @@ import type { Method, MethodCaller, MethodHost } from './method.js';
 export interface CallHost extends MethodHost {
   readonly admission: Admission;
   readonly gate: RequestGate;
-  readonly features: Features;
   readonly memory: MemoryBudget;
   readonly logger: Logger;
   readonly nextTurn: () => Promise<void>;
@@ -122,11 +120,10 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
 
   /** Checks the headers, so that the request of a rejected client is never buffered. */
   begin(): void {
-    const { admission, features, etcd, gate } = this.host;
+    const { admission, etcd, gate } = this.host;
     if (this.isPublic) return;
     try {
       if (admission.needsUser(this.method)) this.identity = this.#identify();
-      if (!features.has('etcd')) throw needsUpgrade();
       if (this.requiresLeader && etcd.keyspace.leader === null && !gate.isHolding) throw NO_LEADER;
     } catch (error) {
       const refusal = errorOrThrow(error);
@@ -246,9 +243,4 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   protected beginsWaiting(): void {
     this.#openingMs = this.host.clock.monotonicMs() - this.#startedMs;
   }
-}
-
-function needsUpgrade(): CairnError {
-  const { message } = featureMissing('etcd', 'the etcd API');
-  return new CairnError('precondition_failed', `${message} and \`cairn etcd enable\``);
 }

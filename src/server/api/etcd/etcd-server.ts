@@ -28,10 +28,7 @@ import { WaitingCalls } from './waiting-calls.js';
 export type EtcdServerOptions = AdmissionOptions &
   BrowserGuardOptions &
   EtcdMembersOptions &
-  Pick<
-    StreamHost,
-    'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'features' | 'clock' | 'logger' | 'gate'
-  > & {
+  Pick<StreamHost, 'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'clock' | 'logger' | 'gate'> & {
     readonly grpc: Grpc;
     readonly cutOff?: CutOff;
     /** 0 picks a free port. */
@@ -153,10 +150,10 @@ export class EtcdServer implements GatedPort {
   }
 
   #tick(): void {
-    const { clock, etcd, features, gate, members, streams } = this.#host;
+    const { clock, etcd, gate, members, streams } = this.#host;
     this.#timer = clock.setTimer(TICK_MS, () => this.#tick());
     if (gate.isHolding) return;
-    if (features.has('etcd')) members.greetNewNodes();
+    members.greetNewNodes();
     this.#leaderlessTicks = etcd.keyspace.leader === null ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks < MAX_LEADERLESS_TICKS) return;
     for (const stream of streams) if (stream.requiresLeader) stream.end(NO_LEADER);

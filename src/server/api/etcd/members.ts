@@ -124,6 +124,7 @@ export class EtcdMembers {
     try {
       this.#addresses.set(nodeId, await peers.call(ETCD_ADDRESS, nodeId, this.#addresses.get(service.nodeId)!, ASK_MS));
     } catch (error) {
+      // A node without an etcd port does not serve this RPC.
       if (errorOrThrow(error).code === 'not_implemented') this.#addresses.set(nodeId, null);
     }
   }

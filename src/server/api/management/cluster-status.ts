@@ -14,7 +14,7 @@ import { jsonCodec, NOTHING, type Rpc } from '../../../replication/peers/rpc.js'
 import type { TokensInUse } from '../../../database/access/tokens-in-use.js';
 import type { NodeStatus } from '../../../database/service/service.js';
 import type { Splits } from '../../../database/splits/splits.js';
-import { encryptionProgress, reportsEncryption, usesEncryption } from './encryption-progress.js';
+import { encryptionProgress, usesEncryption } from './encryption-progress.js';
 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
 export const ANSWER_MS = 1000;
@@ -48,8 +48,7 @@ export function clusterStatus(
     clusterId: status.clusterId,
     ...(status.clusterVersion === undefined ? {} : { clusterVersion: status.clusterVersion }),
     revision: status.revision,
-    // Before the upgrade the nodes have zones that the map does not have.
-    members: members && { ...members, nodes: members.nodes.map((node) => ({ ...node, ...zoneOf(node.id) })) },
+    members,
     ...(zones === null ? {} : { zones }),
     ...(splits && { splits: splits.status }),
     ...(lacksBackup && { lacksBackup }),
@@ -114,8 +113,8 @@ export function nodeStatuses(answers: NodeAnswers<ClusterStatus>): NodeStatuses 
   const [own, ...others] = answers.items;
   const otherZones = others.flatMap(({ zones }) => zones ?? []);
   const nodes = [
-    ...answers.items.map(({ nodeId, nodes }) => ({ id: nodeId, answered: true, encryption: nodes[0]?.encryption })),
-    ...answers.unreachable.map(({ id }) => ({ id, answered: false })),
+    ...answers.items.map(({ nodeId, nodes }) => ({ id: nodeId, encryption: nodes[0]?.encryption })),
+    ...answers.unreachable.map(({ id }) => ({ id })),
   ].toSorted((a, b) => (a.id < b.id ? -1 : 1));
   return {
     ...answers,
@@ -130,8 +129,7 @@ export async function withEncryptionOfAll(
   ask: (nodeId: string, timeoutMs: number) => Promise<ClusterStatus>,
 ): Promise<ClusterStatus> {
   const complete = async (node: NodeEntry): Promise<NodeEntry> => {
-    if (node.state !== 'connected' || node.encryption !== undefined || !reportsEncryption(node.highestVersion))
-      return node;
+    if (node.state !== 'connected' || node.encryption !== undefined) return node;
     const answer = await ask(node.id, ANSWER_MS).catch(() => null);
     const encryption = answer?.nodes[0]?.encryption;
     return encryption === undefined ? node : { ...node, encryption };
@@ -159,9 +157,7 @@ export async function askAllNodes<Answer extends { readonly nodeId: string }>(
 }
 
 function reasonOf(error: Error, timeoutMs: number): string {
-  const code = error instanceof CairnError ? error.code : null;
   // The message of a lost request is written for writes, whose outcome would be unknown.
-  if (code === 'deadline_exceeded') return `no answer within ${timeoutMs} ms`;
-  if (code === 'not_implemented') return 'the node runs an earlier release, which does not report this to other nodes';
+  if (error instanceof CairnError && error.code === 'deadline_exceeded') return `no answer within ${timeoutMs} ms`;
   return error.message;
 }

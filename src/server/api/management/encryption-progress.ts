@@ -5,14 +5,12 @@
  */
 import type { EncryptionProgress } from '../../../base/cluster-json.js';
 import { keyIdText, PLAIN } from '../../../base/key-id.js';
-import { FEATURE_VERSIONS } from '../../../base/versions.js';
 import type { EncryptionStatus } from '../../../base/encryption-status.js';
 import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 
 export interface NodeEncryption {
   readonly id: string;
-  readonly answered: boolean;
-  /** Absent if the node is silent, or runs a release without encryption. */
+  /** Absent if the node is silent. */
   readonly encryption?: EncryptionStatus | undefined;
 }
 
@@ -21,11 +19,6 @@ type KnownNode = EncryptionStatus & { readonly id: string };
 const PLAIN_NAME = keyIdText(PLAIN);
 
 export const WITHOUT_KEYS: EncryptionStatus = { key: PLAIN_NAME, neededKeys: [], bytesLeft: 0 };
-
-/** Whether a node that can run this cluster version has encryption at rest. */
-export function reportsEncryption(highestVersion: number | null | undefined): boolean {
-  return (highestVersion ?? 0) >= FEATURE_VERSIONS['encrypted-backups'];
-}
 
 /** Whether a node that has answered writes with a key, or still needs one. */
 export function usesEncryption(nodes: readonly NodeEncryption[]): boolean {
@@ -39,8 +32,7 @@ export function isBackupPaused(nodes: readonly NodeEncryption[]): boolean {
 
 export function encryptionProgress(nodes: readonly NodeEncryption[]): EncryptionProgress {
   const known = nodes.flatMap(({ id, encryption }) => (encryption === undefined ? [] : { id, ...encryption }));
-  const silent = nodes.filter(({ answered }) => !answered);
-  const older = nodes.filter(({ answered, encryption }) => answered && encryption === undefined);
+  const silent = nodes.filter(({ encryption }) => encryption === undefined);
   const rewriting = known.filter(({ bytesLeft }) => bytesLeft > 0);
   const plain = known.filter(({ key }) => key === PLAIN_NAME);
   const open = (state: EncryptionProgress['state'], message: string): EncryptionProgress => ({
@@ -52,13 +44,6 @@ export function encryptionProgress(nodes: readonly NodeEncryption[]): Encryption
     return open(
       'unknown',
       `No answer from ${names(silent)}. Keep all encryption keys: an unreachable node may need any of them.`,
-    );
-  }
-  if (older.length > 0) {
-    const remedy = 'Install the new release there before you configure an encryption key.';
-    return open(
-      'unknown',
-      `The release on ${names(older)} has no encryption, so the data there is unencrypted. ${remedy}`,
     );
   }
   if (isBackupPaused(nodes)) {

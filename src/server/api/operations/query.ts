@@ -50,7 +50,6 @@ export const QUERY_PROBLEMS: Schema = {
   422: problem(
     'query_too_slow: the query exceeded its time or work limit; `suggestedIndex` describes an index, if one would help',
   ),
-  501: problem('not_implemented: the cluster version is too low for this call; run `cairn cluster upgrade`'),
   503: problem('overloaded, unavailable; see Retry-After'),
 };
 

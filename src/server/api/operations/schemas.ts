@@ -188,7 +188,6 @@ export const SCHEMAS: Operation<'schemas'> = {
         409: problem('read_only: this cluster is a mirror; send the request to its source cluster'),
         ...CONDITION_FAILED,
         413: problem('too_large'),
-        501: problem('not_implemented: the cluster version is too low for schemaVersion; run `cairn cluster upgrade`'),
         503: problem('unavailable, overloaded; see Retry-After'),
       },
       handle: handlePut,

@@ -161,7 +161,6 @@ export const TXN: Operation<'txn'> = {
           'patch_failed: a patch cannot be applied at `path`, or a value to increment is not an integer; ' +
             `schema_violation: a value does not fit its schema; ${REUSED}`,
         ),
-        501: problem('not_implemented: the cluster version is too low for a range, or for an increment with a `ttl`'),
         ...WRITE_PROBLEMS,
       },
       handle: (target) =>

@@ -72,9 +72,7 @@ export class Integrity {
       throw new CairnError('node_not_found', `the cluster has no node "${nodeId.slice(0, 100)}"`);
     }
     return ask(VERIFY, nodeId, request, RPC_TIMEOUT_MS).catch((cause: CairnError) => {
-      if (cause.code !== 'not_implemented')
-        throw new CairnError('unavailable', `node ${nodeId} does not respond`, { cause });
-      throw new CairnError(cause.code, `node ${nodeId} cannot verify its tables; upgrade it to release 0.4.0 or later`);
+      throw new CairnError('unavailable', `node ${nodeId} does not respond`, { cause });
     });
   }
 
@@ -144,15 +142,14 @@ export class Integrity {
   }
 
   #damagedReplicas(): DamagedReplicaJson[] {
-    const { host, features, others } = this.#options;
+    const { host } = this.#options;
     const inState = (groups: readonly Group[], state: DamagedReplicaJson['state']): DamagedReplicaJson[] =>
       groups.map((group) => ({
         partition: group === host.meta ? null : group.partition,
         state,
         isOnlyReplica: group.raft.configuration.members.length === 1,
       }));
-    const needsUpgrade = this.#repair.needsUpgrade || (!features.has('table-repair') && others().length > 0);
     const { repairing, unrepairable } = host.tableRepairs;
-    return [...inState(repairing, 'repairing'), ...inState(unrepairable, needsUpgrade ? 'needs_upgrade' : 'waiting')];
+    return [...inState(repairing, 'repairing'), ...inState(unrepairable, 'waiting')];
   }
 }

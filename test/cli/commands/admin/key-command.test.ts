@@ -15,7 +15,7 @@ import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { MemoryService } from '../../../database/service/memory-service.js';
 import { runCli } from '../../run-cli.js';
 
-type Reported = EncryptionStatus | 'silent' | 'older';
+type Reported = EncryptionStatus | 'silent';
 
 const [OLD, NEW] = ['0a0a0a0a', '3fa94c21'];
 const PLAIN: EncryptionStatus = { key: 'plain', neededKeys: [], bytesLeft: 0 };
@@ -30,7 +30,7 @@ function answerOf(nodes: readonly Reported[]): object {
     // What others remember of a node must not count.
     const peers = ids.toSpliced(i, 1).map((nodeId) => ({ nodeId, isUp: true, roundTripMs: 1, encryption: PLAIN }));
     const own = { ...new MemoryService().status(), nodeId: ids[i]!, peers };
-    return clusterStatus({ ...own, ...(reported !== 'older' && { encryption: reported }) }, true, null);
+    return clusterStatus({ ...own, encryption: reported }, true, null);
   });
   return { items, unreachable: ids.filter((_, i) => nodes[i] === 'silent').map((id) => ({ id, reason: 'down' })) };
 }
@@ -63,7 +63,7 @@ test('key list prints the ids of a file in order, and no key', async (t) => {
 });
 
 test('key status has a row for each node', async (t) => {
-  const management = await cluster(t, [ROTATING, PLAIN, 'older', 'silent']);
+  const management = await cluster(t, [ROTATING, PLAIN, 'silent']);
   const { code, out, err } = await runCli(['key', 'status', '--management', management]);
   const rows = out.trimEnd().split('\n');
   assert.deepEqual(
@@ -72,13 +72,12 @@ test('key status has a row for each node', async (t) => {
       ['NODE', 'KEY', 'NEEDED KEYS', 'BYTES LEFT'],
       ['n1', NEW, `${NEW},${OLD}`, '1,234,567'],
       ['n2', 'plain', '-', '0'],
-      ['n3', 'older release', '-', '-'],
-      ['n4', 'no answer', '-', '-'],
+      ['n3', 'no answer', '-', '-'],
     ],
   );
   assert.deepEqual(
     [code, err],
-    [0, 'No answer from n4. Keep all encryption keys: an unreachable node may need any of them.\n'],
+    [0, 'No answer from n3. Keep all encryption keys: an unreachable node may need any of them.\n'],
   );
 });
 
@@ -87,7 +86,6 @@ test('key status and doctor call the work finished only when every node has said
     [[PLAIN, PLAIN], 'plain', true, /^No node encrypts\. The nodes need no key\./, undefined],
     [[PLAIN, 'silent'], 'unknown', false, /^No answer from n2/, undefined],
     [[DONE, 'silent'], 'unknown', false, /^No answer from n2/, 'warn'],
-    [[DONE, 'older'], 'unknown', false, /^The release on n2 has no encryption/, 'warn'],
     [[DONE, ROTATING], 'rewriting', false, /rewritten on n2\. Keep all encryption keys/, 'warn'],
     [[DONE, PLAIN], 'partial', false, /only partly encrypted: the data on n2 is plain/, 'warn'],
     [[DONE, BEFORE], 'encrypted', true, /3fa94c21 on n1; 0a0a0a0a on n2\..* but 0a0a0a0a, 3fa94c21 from/, 'ok'],

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { FEATURE_VERSIONS, featuresOf } from '../../../../src/base/versions.js';
 import { firstMap } from '../../../../src/replication/cluster/members/cluster-map.js';
 import { nodeReport } from '../../../../src/replication/cluster/members/node-report.js';
 import { decodeNodeReport, encodeNodeReport } from '../../../../src/encoding/codec/report-protocol.js';
@@ -33,17 +32,14 @@ function groupOf(configuration: Configuration, configurationIndex = 1, isPresent
 }
 
 /** The summary on a1, which has `own` and has heard of `reported` over the wire. */
-function summaryOf(own: Group, reported: Group | null, version = FEATURE_VERSIONS.zones): string | undefined {
-  const features = featuresOf(version);
+function summaryOf(own: Group, reported: Group | null): string | undefined {
   const led = reported && decodeNodeReport(encodeNodeReport(nodeReport([reported], true))).led[0]!;
   const map = firstMap(NODES.map((nodeId) => ({ nodeId, incarnation: nodeId, host: nodeId, port: 1, clientPort: 2 })));
-  const nodes = map.nodes.map((node) => (features.has('zones') ? { ...node, zone: node.nodeId[0]! } : node));
+  const nodes = map.nodes.map((node) => ({ ...node, zone: node.nodeId[0]! }));
   const options: NodeZonesOptions = {
     nodeId: 'a1',
-    zone: 'a',
-    features,
     host: { meta: groupOf(SPREAD), groups: [own], leaderOf: () => null } as unknown as NodeZonesOptions['host'],
-    peers: { isUp: () => true, roundTripMs: () => 1, zoneOf: (nodeId) => nodeId[0]! },
+    peers: { isUp: () => true, roundTripMs: () => 1 },
     directory: { report: () => led && { ...led, leader: 'b1', heardMs: 0 } },
   };
   return nodeZones(options, { ...map, nodes })?.summary;
@@ -58,11 +54,4 @@ test('the older half of a joint configuration counts, also in a partition that o
 test('of the replica here and the report of a leader, the later configuration counts', () => {
   assert.equal(summaryOf(groupOf(JOINT, 5), groupOf(SPREAD, 6)), 'Any one zone may fail.');
   assert.equal(summaryOf(groupOf(SPREAD, 6), groupOf(JOINT, 5)), 'Any one zone may fail.');
-});
-
-test('before the upgrade the zones come from the connections', () => {
-  assert.equal(
-    summaryOf(groupOf(SPREAD), null, FEATURE_VERSIONS.zones - 1),
-    'Zones are not in use until `cairn cluster upgrade`. Any one zone may fail.',
-  );
 });

@@ -9,7 +9,7 @@ import {
   type ZoneNode,
 } from '../../../../src/replication/cluster/zones/zone-status.js';
 
-interface Given extends Partial<Pick<ZoneInputs, 'self' | 'isUpgraded'>> {
+interface Given extends Partial<Pick<ZoneInputs, 'self'>> {
   /** The first letter of a node is its zone. */
   readonly nodes?: string;
   readonly changed?: Readonly<Record<string, Partial<ZoneNode>>>;
@@ -31,7 +31,6 @@ function statusOf(given: Given = {}): ZoneStatus {
     voters: { meta: sets(meta), partitions: partitions.map(sets) },
     leaders: partitions.map((voters) => voters?.slice(0, 2) ?? null),
     leaderZone: null,
-    isUpgraded: given.isUpgraded ?? true,
   });
 }
 
@@ -103,12 +102,6 @@ test('a node without a zone may fail with any zone', () => {
   const status = statusOf({ changed: { c1: { zone: null } } });
   assert.deepEqual([status.state, mayFail(status), codes(status)], ['incomplete', 'c', ['nodes_without_zone']]);
   assert.equal(status.summary, 'Zones are not in use yet: c1 has no zone.');
-});
-
-test('zones wait for the upgrade', () => {
-  const status = statusOf({ isUpgraded: false });
-  assert.deepEqual([status.state, codes(status)], ['needs_upgrade', ['needs_upgrade']]);
-  assert.match(status.summary, /^Zones are not in use until `cairn cluster upgrade`\. /);
 });
 
 test('two zones and unequal zones are warned of; a drained zone does not count', () => {

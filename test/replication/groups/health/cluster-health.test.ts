@@ -32,7 +32,6 @@ class TickedNode {
     nodeId: 'self',
     clock: this.#clock,
     links: this.links,
-    features: { has: () => true },
     logger: { ...SILENT_LOGGER, warn: (_fields, text) => void this.warnings.push(text) },
   });
   readonly #sampler = new LatencySampler({
@@ -124,7 +123,7 @@ test('a node does not compare itself with the peers of a release that reports no
   }
 });
 
-test('a slow node refuses the groups that an older release offers', async () => {
+test('a slow node refuses the groups of a peer whose health it does not know', async () => {
   const node = new TickedNode();
   node.peers = [null, FAST, FAST];
   assert.ok(node.health.acceptsGroupFrom('peer0'));

@@ -53,7 +53,6 @@ function cluster(): {
     clock,
     logger: SILENT_LOGGER,
     links,
-    features: { has: () => true },
   });
   const leadership = new Leadership([group], clock, turns, origins, health);
   leadership.want([0, 1].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' })));

@@ -140,18 +140,6 @@ test('when keys can no longer be deleted, the step says how far it came, and the
   assert.deepEqual([(await step(fixture, { prefix: 'k', cursor })).deleted, await count(fixture)], [3000, 0]);
 });
 
-test('below cluster version 7 each key is deleted by itself, unless it has changed', async (t) => {
-  const fixture = await startFixture(t, STOPPED);
-  for (const key of ['a', 'b', 'c']) await fixture.put(key, 'old');
-  const { service } = fixture;
-  const write = service.write.bind(service);
-  service.write = (command, done) => {
-    if (command.kind !== 'deleteUnchanged') write(command, done);
-    else void fixture.put('b', 'new').then(() => done(new CairnError('not_implemented', 'needs version 7')));
-  };
-  assert.deepEqual([(await step(fixture, { prefix: '' })).deleted, await count(fixture, 'b')], [2, 1]);
-});
-
 test('a client that leaves ends the deletion', async (t) => {
   const fixture = await startFixture(t, STOPPED);
   await fill(fixture, 5000);

@@ -2,10 +2,9 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { ManagementServerOptions } from '../../../../src/server/api/management/management-server.js';
 import type { Members } from '../../../../src/server/api/management/members.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { withLeaderZone, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
 import { peopledAccess } from '../../../database/access/memory-access.js';
-import { unzonedMap, zonedMap } from '../../../replication/cluster/members/zoned-maps.js';
+import { zonedMap } from '../../../replication/cluster/members/zoned-maps.js';
 import { startMemoryManagement } from './memory-management.js';
 
 const NODES = ['a1', 'b1'];
@@ -48,8 +47,6 @@ test('the leader zone is set and unset, and what is wrong is told', async (t) =>
   for (const body of ['{}', '{"zone":7}', '{"zone":"a","now":1}', 'null']) {
     assert.deepEqual(await put(body), [400, 'invalid_request'], body);
   }
-  const putOld = await start(t, unzonedMap(NODES, FEATURE_VERSIONS.zones - 1));
-  assert.deepEqual(await putOld('{"zone":"a"}'), [501, 'not_implemented']);
 });
 
 test('only an administrator sets the leader zone, and the audit log names it', async (t) => {

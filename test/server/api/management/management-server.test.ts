@@ -227,7 +227,7 @@ test('any node gives the statuses of all, and says who did not answer', async (t
   assert.deepEqual(unreachable, [{ id: 'n3', reason: 'there is no connection' }]);
 });
 
-test('any node gives the last hour of all, and names a node of an earlier release', async (t) => {
+test('any node gives the last hour of all, and names a node that does not respond', async (t) => {
   const service = new MemoryService();
   const own = service.status();
   service.status = () => ({ ...own, peers: ['n2', 'n3'].map((nodeId) => ({ nodeId, isUp: true, roundTripMs: null })) });
@@ -236,12 +236,12 @@ test('any node gives the last hour of all, and names a node of an earlier releas
     askHistory: (nodeId) =>
       nodeId === 'n2'
         ? Promise.resolve({ nodeId, samples: [] })
-        : Promise.reject(new CairnError('not_implemented', 'this node does not know question 19')),
+        : Promise.reject(new CairnError('deadline_exceeded', 'the outcome is unknown')),
   });
   assert.deepEqual(await (await fetch(`http://127.0.0.1:${port}/api/v1/cluster/history`)).json(), {
     stepSeconds: 10,
     items: [own.nodeId, 'n2'].map((nodeId) => ({ nodeId, samples: [] })),
-    unreachable: [{ id: 'n3', reason: 'the node runs an earlier release, which does not report this to other nodes' }],
+    unreachable: [{ id: 'n3', reason: 'no answer within 1000 ms' }],
   });
 });
 

@@ -8,10 +8,9 @@ import { MemoryService } from '../../../database/service/memory-service.js';
 test('only connected nodes with keys are asked for their encryption, and a silent one gets none', async () => {
   const own = { ...new MemoryService().status(), encryption: WITHOUT_KEYS };
   const encryption = { key: '3fa94c21', neededKeys: ['3fa94c21'], bytesLeft: 7 };
-  const up = { isUp: true, roundTripMs: 1, highestVersion: 11 };
+  const up = { isUp: true, roundTripMs: 1 };
   const peers = [
     { ...up, nodeId: 'plain', encryption: WITHOUT_KEYS },
-    { ...up, nodeId: 'older', highestVersion: 10 },
     { nodeId: 'down', isUp: false, roundTripMs: null },
     { ...up, nodeId: 'silent' },
     { ...up, nodeId: 'encrypted' },
@@ -25,6 +24,6 @@ test('only connected nodes with keys are asked for their encryption, and a silen
   assert.deepEqual(asked, ['silent', 'encrypted']);
   assert.deepEqual(
     nodes.map((node) => node.encryption),
-    [WITHOUT_KEYS, WITHOUT_KEYS, undefined, undefined, undefined, encryption],
+    [WITHOUT_KEYS, WITHOUT_KEYS, undefined, undefined, encryption],
   );
 });

@@ -62,9 +62,6 @@ const responses: Schema = {
       'or contains a backup of another cluster or with another encryption key; a node lacks the encryption key; ' +
       'or the node encrypts its data and the request has no `key`. read_only: the cluster is a mirror',
   ),
-  501: problem(
-    'not_implemented: the cluster version is too low for `key`, `addressing` or `sse`; run `cairn cluster upgrade`',
-  ),
   503: problem(
     "unavailable: the meta group, which stores the cluster's members and settings, has no leader; retry later",
   ),

@@ -56,9 +56,7 @@ const encryption = {
     },
     ['key', 'neededKeys', 'bytesLeft'],
   ),
-  description:
-    "the node's encryption state; absent if the node does not answer within a second, " +
-    'or runs a release without encryption',
+  description: "the node's encryption state; absent if the node does not answer within a second",
 };
 const clusterNode = object(
   {
@@ -233,10 +231,8 @@ const zoneEntry = object({
 const zonesSchema: Schema = {
   ...object({
     state: {
-      enum: ['active', 'incomplete', 'needs_upgrade'],
-      description:
-        '"active": replicas are spread over the zones; "incomplete": a node has no zone; "needs_upgrade": ' +
-        'the cluster version is too low for zones',
+      enum: ['active', 'incomplete'],
+      description: '"active": replicas are spread over the zones; "incomplete": a node has no zone',
     },
     leaderZone: { type: ['string', 'null'] },
     nodesWithoutZone: array(string),
@@ -267,9 +263,7 @@ const statusSchema = object(
     clusterId: string,
     clusterVersion: {
       ...integer,
-      description:
-        'the cluster version, which decides the data formats and features that nodes may use; ' +
-        'absent if the node runs an old release that supports only cluster version 5',
+      description: 'the cluster version, which decides the data formats and features that nodes may use',
     },
     revision,
     nodes: array(clusterNode),
@@ -298,7 +292,7 @@ const statusSchema = object(
     },
     splits: {
       ...object(splitStatusProperties, ['partitions', 'automatic', 'split']),
-      description: 'the partition count, and the split in progress; absent if the node runs a release before 0.5.0',
+      description: 'the partition count, and the split in progress',
     },
   },
   ['nodeId', 'clusterId', 'revision', 'nodes', 'partitions', 'members'],
@@ -464,7 +458,6 @@ export const CLUSTER = managementOperation(
       ),
       400: problem('invalid_request, invalid_json'),
       409: problem('membership_refused: no node is in this zone, or a node has no zone'),
-      501: problem('not_implemented: a leader zone needs cluster version 9; run `cairn cluster upgrade`'),
       503: MEMBER_PROBLEMS[503],
     },
     body: { schema: object({ zone: zoneOrNull }), maxBytes: MAX_BODY_BYTES },

@@ -18,7 +18,6 @@ const PROBLEMS = {
   400: problem('invalid_request: the id or the cursor is invalid, or the keyspace is not enabled'),
   403: problem('forbidden: the user lacks the right to read the whole etcd keyspace (the prefix "{etcd}")'),
   409: problem('read_only: this cluster is a mirror; send the request to its source cluster'),
-  501: problem('not_implemented: the etcd API needs cluster version 14; run `cairn cluster upgrade`'),
   503: problem('unavailable: the partition that stores the etcd keyspace has no leader; retry later'),
 };
 

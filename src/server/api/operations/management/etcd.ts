@@ -59,7 +59,6 @@ export const ETCD_KEYSPACE = managementOperation(
         'precondition_failed: keys that the etcd keyspace must reserve are already in use: "state{etcd}", ' +
           'or keys that begin with "{etcd}" or "leases{etcd}"',
       ),
-      501: problem('not_implemented: the etcd API needs cluster version 14; run `cairn cluster upgrade`'),
       503: NO_LEADER,
     },
     argument: authorityOf,
@@ -85,8 +84,7 @@ async function enabledStatus(calls: ManagementCalls, position: Position, authori
 /** Throws the error again if it leaves the state unknown. */
 function disabledStatus({ group, leader }: EtcdCalls, error: unknown): EtcdStatusJson {
   const refusal = errorOrThrow(error);
-  const isUnusable = refusal.code === 'not_implemented' || refusal.code === 'read_only';
   const reason = etcdReasonOf(refusal);
-  if (!isUnusable && reason !== 'not_enabled' && reason !== 'importing') throw refusal;
+  if (refusal.code !== 'read_only' && reason !== 'not_enabled' && reason !== 'importing') throw refusal;
   return { enabled: false, reason: refusal.message, partition: group.partition, leader };
 }

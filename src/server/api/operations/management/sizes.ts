@@ -61,7 +61,6 @@ export const SIZES = managementOperation({
   responses: {
     200: { description: 'the sizes', content: { ...json(sizes), 'application/x-ndjson': { schema: string } } },
     400: problem('invalid_request, invalid_query'),
-    501: problem('not_implemented: other nodes have some of the keys, and the cluster version is too low'),
     503: problem('overloaded, unavailable; see Retry-After'),
   },
   handle(target, request, query, calls) {

@@ -62,7 +62,7 @@ const nodeProgress = object(
 const progress = object(
   {
     ...splitStatusProperties,
-    nodes: { ...array(nodeProgress), description: 'the progress of each node; empty below cluster version 16' },
+    nodes: { ...array(nodeProgress), description: 'the progress of each node' },
   },
   ['partitions', 'automatic', 'split', 'nodes'],
 );
@@ -89,7 +89,6 @@ const splitRequest = {
 const UNAVAILABLE = problem(
   'unavailable, not_leader, not_ready: the meta group has no leader, or the nodes are switching; retry',
 );
-const NEEDS_UPGRADE = problem('not_implemented: splits need cluster version 16; run `cairn cluster upgrade`');
 
 /** Shows, begins and cancels a split of the partitions. */
 export const SPLIT = managementOperation(
@@ -115,7 +114,6 @@ export const SPLIT = managementOperation(
       200: described('the request is stored; `split` is null if the cluster has nothing to split', progress),
       400: problem('invalid_request, invalid_json'),
       409: problem('split_refused: the cluster has more partitions already, or is a mirror'),
-      501: NEEDS_UPGRADE,
       503: UNAVAILABLE,
     },
     body: {
@@ -133,7 +131,6 @@ export const SPLIT = managementOperation(
     responses: {
       200: described('no split is in progress any more, and the nodes delete their copies', progress),
       409: problem('split_refused: the split is automatic; turn automatic splits off to cancel it'),
-      501: NEEDS_UPGRADE,
       503: UNAVAILABLE,
     },
     answer: (call, calls) => change(call, calls, { kind: 'cancel' }),

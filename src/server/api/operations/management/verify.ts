@@ -10,10 +10,9 @@ const damagedReplica = object({
     description: "the partition; null for the group that stores the cluster's members and settings",
   },
   state: {
-    enum: ['repairing', 'waiting', 'needs_upgrade'],
+    enum: ['repairing', 'waiting'],
     description:
-      'the state of the repair: "repairing"; "waiting" for a replica with the lost keys, or for disk space; ' +
-      'or "needs_upgrade", because repairs need cluster version 15',
+      'the state of the repair: "repairing", or "waiting" for a replica with the lost keys or for disk space',
   },
   isOnlyReplica: {
     type: 'boolean',
@@ -35,7 +34,7 @@ const verificationMembers = {
 };
 const damagedFiles = {
   ...array(object({ message: string, isRewritten: { type: 'boolean' } })),
-  description: 'the damage that the verification found in the manifest and other metadata files; absent before 0.5.0',
+  description: 'the damage that the verification found in the manifest and other metadata files',
 };
 const verification = object({ ...verificationMembers, damagedFiles }, Object.keys(verificationMembers));
 
@@ -59,7 +58,6 @@ export const integritySchema: Schema = object({
 const ROUTE = { path: '/api/v1/cluster/nodes/{id}/verify', parameters: [inPath('id')], argument: decodedName };
 const PROBLEMS: Schema = {
   404: problem('node_not_found'),
-  501: problem('not_implemented: the node runs a release before 0.4.0'),
   503: problem('unavailable: the node does not respond'),
 };
 
