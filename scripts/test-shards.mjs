@@ -42,6 +42,7 @@ export const IN_EVERY_SHARD = [
   'client/releases/',
   'server/node/format-1/',
   'sim/cluster/cluster-version.',
+  'sim/cluster/upgrade-data.',
   'sim/cluster/upgrading.',
   'upgrade/',
 ];

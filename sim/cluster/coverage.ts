@@ -251,7 +251,6 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'automatic splits',
       'splits cancelled',
       'splits retargeted',
-      'splits after an upgrade',
       'nodes reopened after a split',
       'rows of parents compared with their children',
       ...SPLIT_FAILPOINTS.flatMap((name) => [`crash of one node at ${name}`, `crash of all nodes at ${name}`]),

@@ -211,6 +211,8 @@ export class SimCluster {
   #isHealed = false;
   /** Restarts pass --partitions too, which prevents automatic splits. */
   fixesPartitions = true;
+  /** The highest cluster version of the newest release. Tests of upgrades pretend that a later release exists. */
+  newestVersion: number = HIGHEST_VERSION;
   #lastReplaced: string | null = null;
   /** Send queues sometimes drop messages, although the links work. */
   hasFullQueues = false;
@@ -695,10 +697,10 @@ export class SimCluster {
       this.#startSoon(host);
       return;
     }
-    if (host.highestVersion < HIGHEST_VERSION && error instanceof CairnError && OLD_RELEASE.test(error.message)) {
+    if (host.highestVersion < this.newestVersion && error instanceof CairnError && OLD_RELEASE.test(error.message)) {
       this.#reached.count(host.hasJoined ? 'starts of an older release refused' : 'joins of an older release refused');
       this.kill(host, 'exit');
-      host.highestVersion = HIGHEST_VERSION;
+      host.highestVersion = this.newestVersion;
       this.#startSoon(host);
       return;
     }

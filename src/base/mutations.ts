@@ -196,6 +196,8 @@ export const MUTATIONS = {
   'version-not-prepared': 'the cluster version rises while older releases can still open the data directories',
   'version-epoch-unchecked': 'the cluster version rises although a node has joined since the nodes were asked',
   'version-join-unchecked': 'a node that can not run the cluster version gets into the map',
+  'version-old-peer-admitted': 'a node talks to a peer that still runs below the lowest cluster version',
+  'version-format-not-raised': 'a node writes to an old data directory that its old release can still open',
   'version-hello-unchecked': 'a node talks to a peer that can not run the cluster version',
   'watch-expiry-forgotten': 'a watch does not look for keys that expire',
   'rotation-key-not-listed': 'a node writes under a key that identity.json does not list',

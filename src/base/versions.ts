@@ -231,9 +231,10 @@ const VERSIONS = {
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];
 
 const NUMBERS = Object.keys(VERSIONS).map(Number);
-/** Also the version of a map, an identity or a hello that names none. */
-export const LOWEST_VERSION: number = Math.min(...NUMBERS);
+export const LOWEST_VERSION: number = 20;
 export const HIGHEST_VERSION: number = Math.max(...NUMBERS);
+/** The version of a map, an identity or a hello that names none: that of releases 0.1.0 and 0.1.1. */
+export const UNNAMED_VERSION = 5;
 
 /** The version with which each feature begins. */
 export const FEATURE_VERSIONS = Object.fromEntries(
@@ -264,25 +265,28 @@ export function featureMissing(feature: Feature, what: string): CairnError {
   return new CairnError('not_implemented', `${what} needs cluster version ${FEATURE_VERSIONS[feature]}: ${remedy}`);
 }
 
-/** The `format` of a data directory at version 5. From version 6 on, the format is the version. */
-const LOWEST_FORMAT = 2;
-
-/** The `format` in identity.json that keeps releases below this version out of the directory. */
-export function formatOfVersion(version: number): number {
-  return version === LOWEST_VERSION ? LOWEST_FORMAT : version;
+/** Says why this release does not work with a directory or a peer at this version, and names both ways up. */
+export function belowLowestReason(subject: string, version: number): string | null {
+  if (version >= LOWEST_VERSION) return null;
+  return (
+    `${subject} is at cluster version ${version}, but this release needs version ${LOWEST_VERSION} or later. ` +
+    'To raise the version without downtime, start every node with a release from 0.9.0 to 0.11.0, ' +
+    'and run `cairn cluster upgrade`. Or stop all nodes, copy their data directories, ' +
+    'and start them with this release and --upgrade-data (CAIRN_UPGRADE_DATA=true). ' +
+    'Afterwards no release before 0.9.0 opens the data. See docs/operate/upgrade.md'
+  );
 }
 
 /**
- * The version that a release needs to open a directory of this format; null if no version has that
- * format.
+ * Whether a release can open a directory with this `format` in its identity.json. Formats up to 2 come from before the
+ * named versions. Every later format is the version that a release must be able to run.
  */
-export function versionOfFormat(format: number): number | null {
-  if (format === LOWEST_FORMAT) return LOWEST_VERSION;
-  return Number.isSafeInteger(format) && format > LOWEST_VERSION ? format : null;
+export function opensDirectoryFormat(format: number, highestVersion: number = HIGHEST_VERSION): boolean {
+  return format <= 2 || (format > UNNAMED_VERSION && format <= highestVersion);
 }
 
 /**
- * The formats that each kind of file has had since the lowest version. Its reader accepts all of
+ * The formats that each kind of file has had since release 0.1.1. Its reader accepts all of
  * them (rule old-data-always-opens), so a file only changes when it is written anyway. Formats are
  * added and never removed.
  */

@@ -106,9 +106,7 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
       slowness,
     });
     const { cluster } = site;
-    const splits = features.splits && !isEdge ? splitPlanOf(options, cluster.groups, MIRROR_FAULTS_MS, i) : null;
-    // The upgrades of two clusters have an order, which these runs do not model.
-    const plan = splits && { ...splits, needsUpgrade: false };
+    const plan = features.splits && !isEdge ? splitPlanOf(options, cluster.groups, MIRROR_FAULTS_MS, i) : null;
     const keyFaults = shortened(attached.drawFaults(FIRST_FEATURE_FAULT + 100 * i, MIRROR_FAULTS_MS), only, untilMs);
     return {
       site,

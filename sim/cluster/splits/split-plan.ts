@@ -1,13 +1,10 @@
 import { FAILPOINTS, type Failpoint } from '../../../src/base/failpoints.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import type { Prng } from '../../prng.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { MAX_FEW_GROUPS } from '../swarm.js';
 
 export const SPLIT_REQUESTS = ['manual-split', 'automatic-split', 'cancelled-split', 'retargeted-split'] as const;
 export const SPLIT_FAILPOINTS = Object.keys(FAILPOINTS).filter((name) => name.startsWith('split-')) as Failpoint[];
-/** The highest version of a release without splits. */
-export const VERSION_BEFORE_SPLITS: number = FEATURE_VERSIONS.splits - 1;
 
 /** What the operator asks for at `atMs`, or after the split before it has ended. */
 export interface PlannedSplit extends PlannedFault<(typeof SPLIT_REQUESTS)[number]> {
@@ -18,8 +15,6 @@ export interface SplitPlan {
   readonly splits: readonly PlannedSplit[];
   /** Each injects one fault at its failpoint, whenever a split gets there. */
   readonly faults: readonly PlannedFault<Failpoint>[];
-  /** The nodes begin with a release without splits. */
-  readonly needsUpgrade: boolean;
   /** The run's limits must suit this partition count. */
   readonly maxPartitions: number;
   readonly dice: number;
@@ -31,7 +26,6 @@ const RARE_FACTOR = 32;
 const RARE_FACTOR_SHARE = 0.04;
 /** The policy may choose this many partitions for nine nodes. */
 const AUTOMATIC_PARTITIONS = 64;
-const UPGRADE_SHARE = 0.2;
 const FAULT_COUNTS = [0, 1, 2, 4];
 /** The share of the time with faults in which the splits are requested. */
 const REQUEST_SHARE = 0.6;
@@ -59,5 +53,5 @@ export function drawSplitPlan(prng: Prng, from: number, firstNumber: number, dur
   });
   const isAutomatic = splits.some(({ fault }) => fault === 'automatic-split');
   const maxPartitions = Math.max(partitions, isAutomatic ? AUTOMATIC_PARTITIONS : 0);
-  return { splits, faults, needsUpgrade: prng.chance(UPGRADE_SHARE), maxPartitions, dice: prng.uint32() };
+  return { splits, faults, maxPartitions, dice: prng.uint32() };
 }

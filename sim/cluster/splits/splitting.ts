@@ -3,7 +3,6 @@
 
 import type { SplitRequest } from '../../../src/database/splits/requests.js';
 import type { SplitTuning } from '../../../src/database/splits/tuning.js';
-import { HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import { Prng } from '../../prng.js';
 import { restart } from '../faults/inflict.js';
@@ -12,7 +11,7 @@ import { OperatorCalls } from '../operator-calls.js';
 import type { SimCluster } from '../sim-cluster.js';
 import { leftoverOf } from './leftovers.js';
 import { SplitFaults } from './split-faults.js';
-import { VERSION_BEFORE_SPLITS, type PlannedSplit, type SplitPlan } from './split-plan.js';
+import type { PlannedSplit, SplitPlan } from './split-plan.js';
 
 const TIMEOUT_MS = 1500;
 const POLL_MS = 50;
@@ -62,7 +61,6 @@ export class Splitting {
       sampleMs: 300 * slowness,
     };
     cluster.splitTuning = () => ({ ...times, maxPartitionBytes: cluster.groups < cluster.largeBelow ? -1 : Infinity });
-    if (plan.needsUpgrade) for (const host of cluster.hosts) host.highestVersion = VERSION_BEFORE_SPLITS;
   }
 
   /** Begins the splits. Resolves when the faults at their steps are undone. The splits may go on. */
@@ -106,14 +104,12 @@ export class Splitting {
     const startMs = scheduler.nowMs;
     for (const split of plan.splits) {
       await scheduler.sleep(Math.max(0, startMs + split.atMs - scheduler.nowMs));
-      if (plan.needsUpgrade) await this.#upgrade();
       const before = cluster.groups;
       await this.#perform(split);
       await this.#until(() => this.#isAtRest || this.#givesUp);
       if (cluster.groups === before) continue;
       cluster.reached.count(`splits from ${before === 1 ? 'one partition' : 'several partitions'}`);
       if (before > cluster.lineage.foundingPartitions) cluster.reached.count('second splits');
-      if (plan.needsUpgrade) cluster.reached.count('splits after an upgrade');
     }
     this.#isDone = true;
   }
@@ -163,13 +159,6 @@ export class Splitting {
     }
     await this.#insist({ kind: 'automatic', enabled: false });
     if (cluster.groups > from) cluster.reached.count('automatic splits');
-  }
-
-  async #upgrade(): Promise<void> {
-    const { cluster, scheduler } = this.#options;
-    for (const host of cluster.hosts) host.highestVersion = HIGHEST_VERSION;
-    await this.#restartWhile(({ options }) => options!.highestVersion !== HIGHEST_VERSION);
-    while ((await this.#calls.ask(({ upgrade }) => upgrade.run())) !== HIGHEST_VERSION) await scheduler.sleep(POLL_MS);
   }
 
   /** Restarts the nodes one at a time, until none has outdated options. A node that is down gets new options anyway. */

@@ -5,8 +5,8 @@
 
 import { MAX_PARTITIONS } from '../../base/split-json.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
-import { versionOf, type ClusterMap, type MapNode } from '../../replication/cluster/members/cluster-map.js';
-import { balancedPartitionCount, UNLEVELLED_VERSION } from '../../replication/cluster/members/partition-count.js';
+import type { ClusterMap, MapNode } from '../../replication/cluster/members/cluster-map.js';
+import { balancedPartitionCount } from '../../replication/cluster/members/partition-count.js';
 import type { SplitPlan, SplitState } from '../../replication/cluster/members/split-state.js';
 import type { NodeReport } from './requests.js';
 import type { SplitTuning } from './tuning.js';
@@ -92,7 +92,7 @@ export class SplitPolicy {
     const staying = map.nodes.filter(({ state }) => state !== 'leaving');
     const active = staying.filter(({ state }) => state === 'active');
     const sufficed = [staying.map((node): MapNode => ({ ...node, state: 'active' })), active].find(
-      (nodes) => this.#countForNodes({ ...map, version: UNLEVELLED_VERSION }, nodes) === host.groups.length,
+      (nodes) => this.#countForNodes(map, nodes, true) === host.groups.length,
     );
     return sufficed === undefined ? null : Math.max(sufficed.length, replicationFactor);
   }
@@ -126,14 +126,14 @@ export class SplitPolicy {
   }
 
   /** The balance also depends on the names of the nodes, and can get worse when a node leaves. Neither is growth. */
-  #countForNodes(map: ClusterMap, nodes: readonly MapNode[]): number {
+  #countForNodes(map: ClusterMap, nodes: readonly MapNode[], isUnlevelled = false): number {
     const partitions = this.#options.host.groups.length;
     if (nodes.length <= (map.balancedNodes ?? 0)) return partitions;
-    const key = JSON.stringify([versionOf(map), map.leaderZone, nodes]);
+    const key = JSON.stringify([isUnlevelled, map.leaderZone, nodes]);
     const cached = this.#counts.get(key);
     if (cached !== undefined) return cached;
     if (this.#counts.size === MAX_CACHED_COUNTS) this.#counts.clear();
-    const count = balancedPartitionCount({ ...map, nodes }, { ...this.#options, partitions });
+    const count = balancedPartitionCount({ ...map, nodes }, { ...this.#options, partitions, isUnlevelled });
     this.#counts.set(key, count);
     return count;
   }

@@ -1,5 +1,5 @@
 import type { Revision } from '../../base/times.js';
-import { LOWEST_VERSION } from '../../base/versions.js';
+import { UNNAMED_VERSION } from '../../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
 import { certifiesNode } from '../../ports/network.js';
 import { currentRun, lineageOf, type Lineage } from './lineage.js';
@@ -26,7 +26,7 @@ export interface PeerSelf {
   /** The cluster version that it knows. */
   readonly clusterVersion: number;
   readonly lineage?: Lineage | undefined;
-  /** Its number of partitions. Absent if it has joined no cluster yet, or runs a release without splits. */
+  /** Its number of partitions. Absent if it has joined no cluster yet. */
   readonly partitions?: number | undefined;
 }
 
@@ -76,7 +76,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     zone: self.zone || null,
     hasKeys: self.hasKeys || null,
     partitions: self.partitions ?? null,
-    clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
+    clusterVersion: self.clusterVersion,
     ...(lineage && {
       runs: [...lineage.runs],
       acceptedRuns: [...lineage.accepted],
@@ -182,6 +182,6 @@ export function checkHello(
     ...(hello.partitions ? { partitions: hello.partitions } : {}),
     ...(lineage && { lineage }),
     highestVersion: versionMinor ?? 0,
-    clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),
+    clusterVersion: hello.clusterVersion || UNNAMED_VERSION,
   };
 }

@@ -1,9 +1,10 @@
 import { CairnError } from '../../base/errors.js';
+import { belowLowestReason } from '../../base/versions.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { decodeError } from '../../encoding/codec/client-protocol.js';
 import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 import type { Connection } from '../../ports/network.js';
-import { checkHello, helloFields, type PeerSelf, type PeerAddress } from './handshake.js';
+import { checkHello, helloFields, type PeerSelf, type PeerAddress, type PeerIdentity } from './handshake.js';
 import type { PeerHost } from './host.js';
 import { DEFAULT_PEER_LIMITS } from './limits.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
@@ -17,7 +18,7 @@ export interface SeedCallOptions extends Pick<PeerHost, 'network' | 'clock'> {
 
 /**
  * Calls a node of a cluster that this node does not belong to yet: see RequestReceiver. Rejects
- * with `unavailable` and the reason.
+ * with `unavailable` and the reason, or with `membership_refused` if that cluster is below the lowest version.
  */
 export async function callSeed<Request, Response>(
   { network, clock, self, timeoutMs }: SeedCallOptions,
@@ -45,10 +46,18 @@ export async function callSeed<Request, Response>(
       isGreeted = true;
       const checked = checkHello(hello, self, socket.certifiedNodes);
       if ('code' in checked) socket.refuse(checked);
-      else {
-        const body = rpc.request.encode(request);
-        socket.writeFields({ requests: [{ id: 1, body, timeoutMs, rpc: rpc.number }] });
+      else ask(checked);
+    };
+    const ask = ({ nodeId, clusterVersion, mapEpoch }: PeerIdentity): void => {
+      // An old cluster would enter this node into its map, and then wait for the node forever.
+      const outdated = belowLowestReason(`node "${nodeId}"`, clusterVersion);
+      if (outdated === null) {
+        socket.writeFields({ requests: [{ id: 1, body: rpc.request.encode(request), timeoutMs, rpc: rpc.number }] });
+        return;
       }
+      // A node without a map may not know its version yet.
+      if (mapEpoch > 0) reject(new CairnError('membership_refused', outdated));
+      socket.destroy(`node "${nodeId}" has not joined a cluster yet`);
     };
     const owner: SocketOwner = {
       received(frames: PeerFrameSplitter) {

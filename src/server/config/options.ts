@@ -414,6 +414,16 @@ export const OPTIONS = {
       'for example from a KMS',
     parse: matching(/\S/, 'a command'),
   },
+  upgradeData: {
+    flag: 'upgrade-data',
+    placeholder: '',
+    defaultText: 'false',
+    help:
+      'raise a data directory from before cluster version 20, which cannot be undone. Stop all nodes and copy their ' +
+      'directories first. No effect at version 20 or later',
+    parse: trueOrFalse,
+    isSwitch: true,
+  },
   insecure: {
     flag: 'insecure',
     placeholder: '',

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import { featuresOf, HIGHEST_VERSION } from '../../base/versions.js';
+import { HIGHEST_VERSION } from '../../base/versions.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.js';
@@ -14,8 +14,8 @@ import type { Member } from '../../replication/cluster/members/members.js';
 import {
   createIdentity,
   DEFAULT_REPLICATION_FACTOR,
-  EARLIER_DEFAULT_PARTITIONS,
   IDENTITY_FILE,
+  PARTITIONS_IN_DEFAULT_ID,
   readIdentity,
   writeIdentity,
   type Contact,
@@ -26,6 +26,7 @@ import type { MirrorFrom } from '../../streams/mirror/link.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { withRemedy } from './damage-remedy.js';
 import { refuseMissingKeys } from './keys-in-use.js';
+import { refuseOldDirectory } from './upgrade-data.js';
 
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {
@@ -40,8 +41,10 @@ export interface BootstrapOptions {
   readonly cluster: readonly Member[];
   /** Any nodes of the running cluster that a new directory joins; empty: none. */
   readonly join: readonly PeerAddress[];
-  /** The highest cluster version that this node can run. The simulator lowers it. */
+  /** The highest cluster version that this node can run. Tests of upgrades set it. */
   readonly highestVersion?: number;
+  /** The operator has stopped all nodes, and wants a directory below the lowest cluster version raised. */
+  readonly upgradeData?: boolean;
   /** The keys for encryption at rest. Absent: new files are plain, and only plain ones can be read. */
   readonly encryptionKeys?: KeyList | undefined;
   /** If this is set, a new cluster becomes a mirror. */
@@ -63,7 +66,9 @@ export const STORAGE_DIRECTORIES = ['log', 'tables'];
 export function readCheckedIdentity(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
   try {
     const identity = readIdentity(disk, options.dataDir, identityOptions(options));
-    if (identity !== null) refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
+    if (identity === null) return null;
+    refuseOldDirectory(options, identity);
+    refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
     return identity;
   } catch (error) {
     throw withRemedy(error, options.dataDir);
@@ -123,11 +128,8 @@ export async function joinInsteadOfFounding(options: ClaimOptions): Promise<bool
 }
 
 function founderIdentity(options: ClaimOptions): NodeIdentity {
-  const { partitions, highestVersion = HIGHEST_VERSION, random, clock } = options;
-  const identity = createIdentity(identityOptions(options), random, clock);
-  return partitions === 0 && featuresOf(highestVersion).has('splits')
-    ? withAutomaticCount(identity, highestVersion)
-    : identity;
+  const identity = createIdentity(identityOptions(options), options.random, options.clock);
+  return options.partitions === 0 ? withAutomaticCount(identity) : identity;
 }
 
 /** The nodes that this one was told of, by --cluster or when it joined. */
@@ -161,7 +163,7 @@ function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOpt
  */
 export function clusterIdOf({ cluster, partitions, replicationFactor, mirrorFrom }: BootstrapOptions): string {
   const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
-  const count = partitions || EARLIER_DEFAULT_PARTITIONS;
+  const count = partitions || PARTITIONS_IN_DEFAULT_ID;
   const text = `${members} ${count} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
   // A founder without --mirror-from would take writes in the partitions that it leads.
   const role = mirrorFrom === undefined ? '' : ` mirror ${JSON.stringify(mirrorFrom.prefixes)}`;

@@ -9,7 +9,6 @@ import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.js';
 import { bugPlanted } from '../../base/mutations.js';
 import {
   changeIdentity,
-  ENCRYPTED_FORMAT,
   IDENTITY_FILE,
   writeIdentity,
   type NodeIdentity,
@@ -52,8 +51,7 @@ export function enterFirstKey(
     disk.syncDirectory(dataDir);
     return identity;
   }
-  const format = Math.max(identity.format, ENCRYPTED_FORMAT);
-  const entered = { ...identity, format, keysInUse: [...listed, writingId].map(keyIdText) };
+  const entered = { ...identity, keysInUse: [...listed, writingId].map(keyIdText) };
   try {
     writeIdentity(disk, dataDir, entered);
   } catch (cause) {

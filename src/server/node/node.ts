@@ -17,7 +17,6 @@ import type { PreparedSplit } from '../../replication/cluster/members/split-stat
 import { claimIdentity, joinInsteadOfFounding } from './claim-identity.js';
 import { withRemedy } from './damage-remedy.js';
 import { withDiscovered } from './discover-options.js';
-import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { enterFirstKey } from './keys-in-use.js';
 import { openClusterLayer, openServiceLayer, openStreamLayer, openWriteLayer } from './layers.js';
 import type { ClusterLayer, NodeContext, ServiceLayer, StreamLayer, WriteLayer } from './layers.js';
@@ -26,6 +25,7 @@ import { listenForFormerPeers, refuseNotedLoss, watchForFormerPeers } from './lo
 import type { NodeOptions } from './node-options.js';
 import { listen, openPeerLinks, ownAddress, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
+import { raiseDirectory } from './upgrade-data.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-budget.js';
 import { QueuePool } from '../../ports/queue-pool.js';
 
@@ -55,8 +55,8 @@ export async function openNode(given: NodeOptions): Promise<Node> {
     isNewAndAlone = true;
     return listenForFormerPeers(options, ownAddress(options, [], peerPort));
   });
-  const upgraded = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
-  const identity = enterFirstKey(disk, dataDir, upgraded, encryptionKeys);
+  const raised = await raiseDirectory(options, claimed);
+  const identity = enterFirstKey(disk, dataDir, raised, encryptionKeys);
   let links: PeerLinks;
   try {
     links = openPeerLinks(options, identity);

@@ -1,7 +1,7 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
 import { keyIdText, PLAIN } from '../../base/key-id.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
-import { HIGHEST_VERSION, versionOfFormat } from '../../base/versions.js';
+import { opensDirectoryFormat } from '../../base/versions.js';
 import { correctCheckedJson, readCheckedJson } from '../../encoding/codec/checked-json.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
 import { Keyring } from '../../encoding/codec/keyring.js';
@@ -10,7 +10,7 @@ import { isDamage, readFileSync } from '../../ports/file-io.js';
 import type { Random } from '../../ports/random.js';
 import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
 import { RunsFile, type RunsState } from '../../replication/cluster/members/copies/runs-file.js';
-import { DATA_FORMAT, IDENTITY_FILE, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
 import { childStates, committedSplit } from '../../replication/cluster/members/prepared-split.js';
 import { META_GROUP } from '../../replication/groups/group-ids.js';
 import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
@@ -118,7 +118,7 @@ function usableIdentity(disk: Disk, path: string, findings: Finding[]): NodeIden
   const { format, logId } = identity;
   if (logId === '') throw refusal(path, 'has no data, because its node never finished starting; omit it');
   if (!Number.isInteger(format)) throw refusal(path, 'has an unfinished upgrade; start its node once to finish it');
-  if (format > DATA_FORMAT && (versionOfFormat(format) ?? Infinity) > HIGHEST_VERSION) {
+  if (!opensDirectoryFormat(format)) {
     throw refusal(path, `has data format ${format}; use the newer release that wrote it`);
   }
   return identity;

@@ -4,7 +4,7 @@ import type { Host } from '../../../sim/cluster/host.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { Prng } from '../../../sim/prng.js';
 import { placed, putOperation, write } from '../../../sim/writing.js';
-import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
+import { setUpgradeData, stopAtVersion } from '../../sim/cluster/old-cluster.js';
 import { problemsOf } from '../../../src/client/management/node-problems.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import type { SplitTuning } from '../../../src/database/splits/tuning.js';
@@ -189,21 +189,14 @@ test('five nodes that grow to nine do not wait for a replacement', async () => {
 });
 
 test('an upgrade from release 0.5.0 levels the replicas, and only a further node causes a split', async () => {
-  const released = (host: Host): void => {
-    host.highestVersion = FEATURE_VERSIONS.splits;
-    configure(host);
-  };
-  const world = await founded(6, released, 8);
+  const world = await founded(6, (host) => configure(host, {}, { partitions: 8 }), 8);
+  // Release 0.5.0 gives six nodes 8 partitions, and does not record for how many nodes the count suffices.
+  await stopAtVersion(world, 16, { autoSplit: true });
   for (const host of world.cluster.hosts) {
-    host.highestVersion = HIGHEST_VERSION;
-    world.cluster.kill(host, 'exit');
+    configure(host);
+    setUpgradeData(host, true);
   }
   await world.start();
-  await world.run(nodesOf(world)[0]!.upgrade.run());
-  // Release 0.5.0 does not record for how many nodes the count suffices.
-  const { settings, membership } = world.metaLeader()!.running!.node;
-  const clusterMap = settings.all.find(({ current }) => current === membership.map)!;
-  await world.run(clusterMap.change((map) => ({ ...map!, balancedNodes: undefined })));
   await assertStays(world, 8);
   assert.deepEqual(await settledReplicas(world), [4, 4, 4, 4, 4, 4]);
   await growTo(world, 7);

@@ -4,7 +4,7 @@ import { keyIdText, type KeyId } from '../../../src/base/key-id.js';
 import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
-import { atVersion, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
+import type { NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import type { KeyList } from '../../../src/encoding/codec/encryption-keys.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
@@ -99,18 +99,16 @@ test('a node without encryption lists no keys, also with a key that only reads',
   assert.ok(!('keysInUse' in identityOn(node.machine)));
 });
 
-test('a new directory is encrypted from its first byte, and keeps older releases out at any cluster version', async () => {
+test('a new directory is encrypted from its first byte', async () => {
   const { node, machine } = await filled(keys(A));
   assert.deepEqual(node.localService.status().encryption, { key: a, neededKeys: [a], bytesLeft: 0 });
   assertGone(machine, MARK);
-  assert.equal(atVersion(identityOn(machine), 5).format, 11);
 });
 
 test('Rule no-plain-byte-stays: an idle node turns encryption on, changes its key and turns it off', async () => {
   const old = SimMachine.first(new Prng(1));
-  let node = await old.scheduler.run(open(old, undefined, { highestVersion: 5 }));
+  let node = await old.scheduler.run(open(old, undefined));
   await node.run(fill(node));
-  assert.equal(identityOn(old).format, 2);
   const steps = [
     { list: keys(A), key: a, during: [a], after: [a], gone: MARK },
     { list: keys(B, A), key: b, during: [b, a], after: [b], gone: idBytes(A.id) },
@@ -130,8 +128,6 @@ test('Rule no-plain-byte-stays: an idle node turns encryption on, changes its ke
   }
   node = await restart(node);
   await node.run(checkValues(node));
-  const { format, clusterVersion } = identityOn(node.machine);
-  assert.deepEqual([format, clusterVersion], [11, undefined]);
 });
 
 test('Rule wrong-key-is-not-damage: a start that lacks a key names the ids, and touches nothing', async () => {
@@ -256,11 +252,11 @@ test('a rotation ends while writes keep the compactions busy, and level 0 stays 
   await node.run(checkValues(node));
 });
 
-test('a node joins a plain cluster of an older version encrypted, and changes its key without a quorum', async () => {
+test('a node joins a plain cluster encrypted, and changes its key without a quorum', async () => {
   const first = SimMachine.first(new Prng(1));
   const { scheduler } = first;
   const network = new SimNetwork({ scheduler, prng: new Prng(2) });
-  const founder = await scheduler.run(open(first, undefined, { network: network.host('n1'), highestVersion: 5 }));
+  const founder = await scheduler.run(open(first, undefined, { network: network.host('n1') }));
   await scheduler.run(founder.node.membership.start());
   await scheduler.run(fill(founder));
   const second = SimMachine.inWorld(scheduler, new Prng(3));
@@ -272,8 +268,6 @@ test('a node joins a plain cluster of an older version encrypted, and changes it
   assert.ok(await scheduler.runUntil(hasAll, 60_000));
   assert.equal(joiner.node.encryption.status().bytesLeft, 0);
   assertGone(second, MARK);
-  const { format, clusterVersion } = identityOn(second);
-  assert.deepEqual([format, clusterVersion], [11, undefined]);
 
   const next = second.restart(new Prng(4));
   const alone = new SimNetwork({ scheduler: next.scheduler, prng: new Prng(5) }).host('n2');
@@ -286,14 +280,13 @@ test('a directory of format 1 that is started with a key is upgraded and encrypt
   const machine = SimMachine.first(new Prng(1));
   await machine.scheduler.run(writeOldDirectory(machine, ['n1']));
   assert.notDeepEqual(filesWith(machine.disk, 'cluster-map'), []);
-  let node = await machine.scheduler.run(open(machine, keys(A), { partitions: PARTITIONS }));
+  let node = await machine.scheduler.run(open(machine, keys(A), { partitions: PARTITIONS, upgradeData: true }));
   const names = await node.run(node.scan());
   assert.ok(names.length > 0);
   await node.run(rotated(node));
   assertGone(machine, 'cluster-map');
-  node = await restart(node, keys(A), { partitions: PARTITIONS });
+  node = await restart(node, keys(A), { partitions: PARTITIONS, upgradeData: true });
   assert.deepEqual(await node.run(node.scan()), names);
-  assert.equal(identityOn(node.machine).format, 11);
 });
 
 test('Rule no-plain-byte-stays: after any crash the listed keys open the directory, and the rotation ends', async () => {

@@ -1,22 +1,18 @@
 import type { Host } from '../../../sim/cluster/host.js';
-import { LOWEST_VERSION, versionOfFormat } from '../../../src/base/versions.js';
+import { LOWEST_VERSION } from '../../../src/base/versions.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { RowReader } from '../../../src/replication/groups/rows.js';
-import { CLUSTER_DATA, INDEXES, RETRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { nodeOf, versionOf, type ClusterMap } from '../../../src/replication/cluster/members/cluster-map.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
 import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
-import { STATE_KEY } from '../../../sim/checkers/etcd/timeline.js';
 import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
 
 const RULE = 'nothing-new-before-the-version';
 
-function isOfLaterVersion(namespace: number, key: string, entry: string): boolean {
-  if (namespace === CLUSTER_DATA) return key === 'schemas' && entry.includes('"indexes":');
-  if (namespace === USER_DATA) return key === STATE_KEY;
-  return namespace === INDEXES || (namespace === RETRIES && /^(claim|w)/.test(key));
-}
+/** Clients write keys with this prefix only through a node that has the pretend feature. */
+export const NEW_KEY_PREFIX = 'new/';
 
 export function storedIdentity({ machine }: Host): NodeIdentity {
   return readCheckedJson(machine.disk.blocking, `${DATA_DIR}/${IDENTITY_FILE}`) as NodeIdentity;
@@ -26,8 +22,7 @@ export function storedIdentity({ machine }: Host): NodeIdentity {
  * Checks rule nothing-new-before-the-version in a cluster that began at the lowest version, and whose clients write
  * single keys. It judges by logs, maps and disks, not by what a node takes for its version.
  *
- * - Before a map with a higher version is in a log, no entry has a claim, a first-write row, an index or the begin
- *   of the store, and no entry enables the etcd keyspace.
+ * - Before a map with a higher version is in a log, no entry has a row of that version.
  * - Before somebody asks for an upgrade, the oldest release can open every data directory.
  * - No node of a map runs, or can start, a release below the version of that map.
  */
@@ -70,8 +65,9 @@ export class ClusterVersionChecker {
       while (rows.next()) {
         const key = Buffer.from(rows.bytes.subarray(rows.keyStart, rows.keyStart + rows.keyLength)).toString();
         const isMap = rows.namespace === CLUSTER_DATA && key === 'cluster-map';
-        if (isMap && this.isAsked && text.includes('"version":')) this.#isAppended = true;
-        else if (isMap ? /"(beganAt|version)":/.test(text) : isOfLaterVersion(rows.namespace, key, text)) {
+        const isRaised = isMap && !text.includes(`"version":${LOWEST_VERSION}`);
+        if (isRaised && this.isAsked) this.#isAppended = true;
+        else if (isRaised || (rows.namespace === USER_DATA && key.startsWith(NEW_KEY_PREFIX))) {
           throw new InvariantViolation(RULE, `${group.name} has a row ${key} of a later version`);
         }
       }
@@ -88,7 +84,7 @@ export class ClusterVersionChecker {
       throw new InvariantViolation(RULE, `${name} can run version ${highestVersion}, and is in a map of ${version}`);
     }
     if (!hasJoined || this.#checkedVersions.get(machine) === version) return;
-    const needed = versionOfFormat(storedIdentity(host).format)!;
+    const needed = storedIdentity(host).format;
     if (needed < version || (needed > version && !this.isAsked)) {
       throw new InvariantViolation(RULE, `the directory of ${name} needs version ${needed} in a cluster of ${version}`);
     }

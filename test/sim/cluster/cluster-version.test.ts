@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
-import { HIGHEST_VERSION as NEW, LOWEST_VERSION as OLD } from '../../../src/base/versions.js';
+import { LOWEST_VERSION as OLD } from '../../../src/base/versions.js';
 import { atVersion, writeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { putOf, write } from '../../../sim/writing.js';
+import { PRETEND_VERSION as NEW } from '../../base/pretend-version.js';
 import { storedIdentity } from '../checkers/cluster-version.js';
 import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
@@ -17,6 +15,7 @@ const MAP_MS = 10_000;
 async function founded(t: TestContext, ...releases: number[]): Promise<StagedCluster> {
   const world = new StagedCluster(1, { nodes: releases.length, groups: 2 });
   t.after(() => world.cluster.stopAll());
+  world.cluster.newestVersion = NEW;
   releases.forEach((release, i) => (world.cluster.hosts[i]!.highestVersion = release));
   await world.run(world.cluster.startAll());
   await settle(world);
@@ -30,7 +29,7 @@ function settle(world: StagedCluster): Promise<void> {
 }
 
 async function restart(world: StagedCluster, host: Host, release: number): Promise<void> {
-  if (!host.isDown) world.cluster.kill(host, 'power-loss');
+  if (host.running !== null) world.cluster.kill(host, 'power-loss');
   host.highestVersion = release;
   await world.run(world.cluster.start(host));
 }
@@ -51,22 +50,22 @@ function follower(world: StagedCluster): Host {
   return world.cluster.hosts.find((host) => host !== world.metaLeader())!;
 }
 
-function assertAllAt({ cluster }: StagedCluster, version: number, format: number): void {
+function assertAllAt({ cluster }: StagedCluster, version: number): void {
   for (const host of cluster.hosts) {
-    assert.deepEqual([host.running!.node.version.current, storedIdentity(host).format], [version, format], host.name);
+    assert.deepEqual([host.running!.node.version.current, storedIdentity(host).format], [version, version], host.name);
   }
 }
 
 test('a new cluster begins at the lowest version of its founders, and a node that joins takes that', async (t) => {
-  for (const [releases, version, format] of [
-    [[NEW], NEW, NEW],
-    [[NEW, NEW, NEW], NEW, NEW],
-    [[NEW, OLD, NEW], OLD, 2],
+  for (const [releases, version] of [
+    [[NEW], NEW],
+    [[NEW, NEW, NEW], NEW],
+    [[NEW, OLD, NEW], OLD],
   ] as const) {
     const world = await founded(t, ...releases);
-    await world.run(world.cluster.start(world.cluster.add('n9')));
-    assertAllAt(world, version, format);
-    assert.equal(world.metaLeader()!.running!.node.membership.map!.version, version === OLD ? undefined : version);
+    await restart(world, world.cluster.add('n9'), NEW);
+    assertAllAt(world, version);
+    assert.equal(world.metaLeader()!.running!.node.membership.map!.version, version);
   }
 });
 
@@ -79,7 +78,7 @@ test(`the planted bug is found: ${MUTATIONS['version-founder-ignored']}`, async 
 test('an upgrade changes nothing while a node has the older release, whoever leads', async (t) => {
   const world = await founded(t, OLD, NEW, NEW);
   for (const host of world.cluster.hosts) assert.equal(await upgrade(world, host), OLD);
-  assertAllAt(world, OLD, 2);
+  assertAllAt(world, OLD);
 });
 
 test('an upgrade names a silent node and changes nothing; with that node it succeeds and may be repeated', async (t) => {
@@ -88,9 +87,9 @@ test('an upgrade names a silent node and changes nothing; with that node it succ
   world.cluster.kill(silent, 'exit');
   await assert.rejects(upgrade(world), { code: 'upgrade_refused', extra: { nodes: silent.name } });
   await restart(world, silent, NEW);
-  assertAllAt(world, OLD, 2);
+  assertAllAt(world, OLD);
   assert.equal(await upgrade(world, silent), NEW);
-  assertAllAt(world, NEW, NEW);
+  assertAllAt(world, NEW);
   world.cluster.kill(silent, 'exit');
   assert.equal(await upgrade(world), NEW);
 });
@@ -128,42 +127,6 @@ test('after a power cut every node knows the version before there is a leader', 
     assert.equal(host.running!.node.version.current, NEW);
     world.cluster.kill(host, 'exit');
   }
-});
-
-test('only users whose names the older release refuses have to wait for the upgrade', async (t) => {
-  const world = await readyToUpgrade(t);
-  const { access } = follower(world).running!.node;
-  const store = (subject: string): Promise<unknown> =>
-    world.run(access.change('', { what: 'user', name: `https://login.example#${subject}`, roles: [] }));
-  const answerOfLeader = { code: 'access_refused', message: /no administrator yet/ };
-  const longSubjects = ['Ann Lee', 'a'.repeat(101)];
-  for (const subject of ['ann', 'a'.repeat(100)]) await assert.rejects(store(subject), answerOfLeader);
-  for (const subject of longSubjects) {
-    await assert.rejects(store(subject), { code: 'not_implemented', message: /cairn cluster upgrade/ });
-  }
-  await upgrade(world);
-  for (const subject of longSubjects) await assert.rejects(store(subject), answerOfLeader);
-});
-
-test('a write from before the upgrade keeps its answer, also if another request claims its idempotency key', async (t) => {
-  const world = await readyToUpgrade(t);
-  const { service } = follower(world).running!.node;
-  const put = async (key: string, name: string): Promise<number | string> => {
-    const outcome = await world.run(write(service, withRetry(putOf(service.partitionCount, key, '1'), name)));
-    return outcome instanceof CairnError ? outcome.code : outcome.revision;
-  };
-  const names = Array.from({ length: 12 }, (_, i) => `k${i}`);
-  const putEach = async (prefix: string): Promise<(number | string)[]> => {
-    const answers = [];
-    for (const name of names) answers.push(await put(`${prefix}/${name}`, name));
-    return answers;
-  };
-  const revisions = await putEach('first');
-  assert.ok(revisions.every(Number.isSafeInteger));
-  await upgrade(world);
-  // Without a claim, a request in another partition does not meet the record.
-  assert.ok((await putEach('other')).some(Number.isSafeInteger));
-  assert.deepEqual(await putEach('first'), revisions);
 });
 
 /** Whether the leader talks to an older release that starts on a copy of a directory from before the upgrade. */

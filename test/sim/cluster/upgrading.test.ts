@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { runUpgrade } from './upgrading.js';
 
@@ -18,17 +17,6 @@ test('upgrades hold among crashes, joins and nodes that go back (rule nothing-ne
     'joins of an older release refused',
   ]);
   for (const seed of SEEDS) await runUpgrade(seed, reached);
-  reached.assertAll();
-});
-
-test('queries hold in an upgrade, and indexes and etcd wait for it (rule nothing-new-before-the-version)', async () => {
-  const reached = new Reached([
-    'queries answered by a scan',
-    'answers of an index compared with a scan',
-    'etcd enable not_implemented',
-    'etcd txn response',
-  ]);
-  for (const seed of SEEDS.slice(0, 3)) await runUpgrade(seed, reached, new Prng(seed), new Prng(seed + 1));
   reached.assertAll();
 });
 

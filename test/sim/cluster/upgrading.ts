@@ -2,13 +2,12 @@ import assert from 'node:assert/strict';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
-import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
+import { LOWEST_VERSION } from '../../../src/base/versions.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { putOf, write } from '../../../sim/writing.js';
-import { ClusterVersionChecker } from '../checkers/cluster-version.js';
-import { EtcdWorkload } from '../../../sim/cluster/etcd/etcd-workload.js';
+import { PRETEND_FEATURE, PRETEND_VERSION } from '../../base/pretend-version.js';
+import { ClusterVersionChecker, NEW_KEY_PREFIX } from '../checkers/cluster-version.js';
 import { OperatorCalls } from '../../../sim/cluster/operator-calls.js';
-import { drawQuerySetup, QueryWorkload } from '../../../sim/cluster/queries/query-workload.js';
 import type { Reached } from '../../../sim/cluster/reached.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 
@@ -21,7 +20,6 @@ const LAST_UPGRADES = 20;
 /** An upgrade that meets no fault takes about so long. */
 const UPGRADE_MS = 20;
 const WRITE_EVERY_MS = 150;
-const QUERY_SLOWNESS = 20;
 const TIMEOUT_MS = 8_000;
 const LIMIT_MS = 300_000;
 
@@ -29,11 +27,9 @@ const LIMIT_MS = 300_000;
  * One seed of a rolling upgrade. A cluster begins with at least one node of the oldest release. An operator restarts
  * nodes with either release, and then upgrades, while nodes crash, go back or join. A client writes all the time.
  * Throws if rule nothing-new-before-the-version is broken, an answered write is lost, or the upgrade never succeeds.
- * With `queryDice`, others write documents and ask about them, and try to create indexes from the start.
- * With `etcdDice`, others try to enable the etcd keyspace from the start, and then use it.
  */
-export async function runUpgrade(seed: number, reached: Reached, queryDice?: Prng, etcdDice?: Prng): Promise<void> {
-  const run = new UpgradeRun(seed, queryDice, etcdDice);
+export async function runUpgrade(seed: number, reached: Reached): Promise<void> {
+  const run = new UpgradeRun(seed);
   try {
     await run.check();
   } finally {
@@ -48,18 +44,14 @@ class UpgradeRun {
   readonly #calls: OperatorCalls;
   readonly #checker = new ClusterVersionChecker();
   readonly #answered: string[] = [];
-  readonly #queries: QueryWorkload | undefined;
-  readonly #etcd: EtcdWorkload | undefined;
   #isUpgraded = false;
 
-  constructor(seed: number, queryDice: Prng | undefined, etcdDice: Prng | undefined) {
+  constructor(seed: number) {
     this.#prng = new Prng(seed);
-    const setup = queryDice && drawQuerySetup(queryDice);
-    this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 }, undefined, setup);
+    this.world = new StagedCluster(seed, { nodes: seed % 8 === 0 ? 1 : 3, groups: 2 });
     const { cluster, scheduler } = this.world;
+    cluster.newestVersion = PRETEND_VERSION;
     this.#calls = new OperatorCalls({ cluster, scheduler, prng: this.#prng.fork(), timeoutMs: TIMEOUT_MS });
-    this.#queries = queryDice && new QueryWorkload({ cluster, scheduler, prng: queryDice });
-    this.#etcd = etcdDice && new EtcdWorkload({ cluster, scheduler, prng: etcdDice, slowness: 4 });
   }
 
   async check(): Promise<void> {
@@ -67,13 +59,11 @@ class UpgradeRun {
     const { hosts } = world.cluster;
     for (const host of hosts) host.highestVersion = this.#anyRelease();
     this.#prng.pick([...hosts]).highestVersion = LOWEST_VERSION;
-    this.#queries?.start(QUERY_SLOWNESS);
-    this.#etcd?.start();
     let isOver = false;
     const work = Promise.all([this.#operate(), this.#write()]).finally(() => (isOver = true));
     // A failure is thrown below.
     work.catch(() => undefined);
-    const knowsVersion = ({ running }: Host): boolean => running?.node.version.current === HIGHEST_VERSION;
+    const knowsVersion = ({ running }: Host): boolean => running?.node.version.current === PRETEND_VERSION;
     await this.#until('the operator is done', () => isOver);
     await work;
     await this.#until('all nodes know the version', () => hosts.every(knowsVersion) && world.cluster.isWhole);
@@ -83,10 +73,6 @@ class UpgradeRun {
       assert.equal(value, key);
     }
     world.cluster.reached.count('writes answered', this.#answered.length);
-    if (this.#etcd !== undefined) await world.run(this.#etcd.finish());
-    if (this.#queries === undefined) return;
-    await world.run(this.#queries.stop());
-    await world.run(this.#queries.checks.checkAll());
   }
 
   #until(what: string, isSo: () => boolean): Promise<void> {
@@ -99,10 +85,11 @@ class UpgradeRun {
 
   async #write(): Promise<void> {
     for (let i = 0; !this.#isUpgraded; i++) {
-      const key = `k${i}`;
-      const answer = await this.#calls.ask(({ service }) =>
-        write(service, withRetry(putOf(service.partitionCount, key, JSON.stringify(key)), key)),
-      );
+      let key = '';
+      const answer = await this.#calls.ask(({ service, version }) => {
+        key = `${version.has(PRETEND_FEATURE) ? NEW_KEY_PREFIX : 'k'}${i}`;
+        return write(service, withRetry(putOf(service.partitionCount, key, JSON.stringify(key)), key));
+      });
       if (answer !== null && !(answer instanceof CairnError)) this.#answered.push(key);
       await this.world.cluster.sleep(WRITE_EVERY_MS);
     }
@@ -118,11 +105,11 @@ class UpgradeRun {
       }
       for (let i = 0; i < DISTURBED_UPGRADES + LAST_UPGRADES; i++) {
         for (const host of cluster.hosts) {
-          if (host.hasJoined && host.highestVersion < HIGHEST_VERSION) await this.#restart(host, HIGHEST_VERSION);
+          if (host.hasJoined && host.highestVersion < PRETEND_VERSION) await this.#restart(host, PRETEND_VERSION);
         }
         await cluster.sleep(1000);
         const [version] = await Promise.all([this.#upgrade(), i < DISTURBED_UPGRADES ? this.#disturb() : null]);
-        if (version !== HIGHEST_VERSION) continue;
+        if (version !== PRETEND_VERSION) continue;
         await this.#restart(this.#anyHost(), LOWEST_VERSION);
         await this.#joinOldNode();
         return;
@@ -148,7 +135,7 @@ class UpgradeRun {
     const kind = this.#prng.pick(['crash', 'go-back', 'join', 'join'] as const);
     if (kind === 'join') return this.#joinOldNode();
     const downMs = this.#prng.pick([0, 4000]);
-    return this.#restart(this.#anyHost(), kind === 'crash' ? HIGHEST_VERSION : LOWEST_VERSION, downMs);
+    return this.#restart(this.#anyHost(), kind === 'crash' ? PRETEND_VERSION : LOWEST_VERSION, downMs);
   }
 
   async #joinOldNode(): Promise<void> {
@@ -174,6 +161,6 @@ class UpgradeRun {
   }
 
   #anyRelease(): number {
-    return this.#prng.pick([LOWEST_VERSION, HIGHEST_VERSION]);
+    return this.#prng.pick([LOWEST_VERSION, PRETEND_VERSION]);
   }
 }

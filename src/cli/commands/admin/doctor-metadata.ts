@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { errorMessage } from '../../../base/error-message.js';
 import { CorruptionError } from '../../../base/errors.js';
-import { HIGHEST_VERSION, versionOfFormat } from '../../../base/versions.js';
+import { opensDirectoryFormat } from '../../../base/versions.js';
 import { readCheckedJson } from '../../../encoding/codec/checked-json.js';
 import { NodeDisk } from '../../../platform/disk/node-disk.js';
 import { isDamage } from '../../../ports/file-io.js';
@@ -33,7 +33,7 @@ async function verifyFiles(dataDir: string): Promise<Finding[]> {
   const identity = readCheckedJson(disk.blocking, path) as NodeIdentity | null;
   if (identity === null) throw new CorruptionError(path, 'the identity of the data directory', 'no file');
   // An unfinished first start may have no manifest, and another format may have other files.
-  if (identity.logId === '' || (versionOfFormat(identity.format) ?? Infinity) > HIGHEST_VERSION) return [];
+  if (identity.logId === '' || !opensDirectoryFormat(identity.format)) return [];
   for (const name of ['peers.json', 'repairs.json']) readCheckedJson(disk.blocking, `${dataDir}/${name}`);
   await verifyManifest(disk, dataDir);
   return [{ check: CHECK, status: 'ok', detail: 'the manifest and the identity are intact' }];

@@ -1,6 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
-import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
+import { HIGHEST_VERSION, UNNAMED_VERSION } from '../../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
 import type { Member } from './members.js';
 import { isSplitState, type SplitPlan, type SplitState } from './split-state.js';
@@ -24,7 +24,7 @@ export interface MapNode extends Member {
   readonly incarnation: string;
   /** The port of the binary client protocol on the same host, or 0 if unknown. */
   readonly clientPort: number;
-  /** See zones.ts. Absent if it has none, and below the cluster version that has zones. */
+  /** See zones.ts. Absent if it has none. */
   readonly zone?: string;
   readonly weight: number;
   readonly state: NodeState;
@@ -55,7 +55,7 @@ export interface ClusterMap {
    * Absent if the cluster began at version 5.
    */
   readonly beganAt?: Revision;
-  /** The cluster version (base/versions.ts). It only rises. Absent for the lowest one. */
+  /** The cluster version (base/versions.ts). It only rises. Read it with `versionOf`. */
   readonly version?: number;
   /** The zone whose nodes lead. Set only while zones are in effect and this zone has a node. */
   readonly leaderZone?: string;
@@ -66,7 +66,7 @@ export interface ClusterMap {
   readonly plannedSplit?: SplitPlan | undefined;
   /** The highest number of nodes for which the partition count has sufficed. Only more nodes count as growth. */
   readonly balancedNodes?: number | undefined;
-  /** Read it with `acceptedCopiesOf`. It needs no cluster version, because it affects only warnings. */
+  /** Read it with `acceptedCopiesOf`. */
   readonly acceptedCopies?: number;
 }
 
@@ -79,7 +79,7 @@ const REMEMBERED_REMOVALS = 100;
 export function firstMap(
   nodes: readonly NodeDescriptor[],
   beganAt?: Revision,
-  version: number = LOWEST_VERSION,
+  version: number = HIGHEST_VERSION,
 ): ClusterMap {
   const active = sorted(nodes.map((node) => ({ ...node, weight: 1, state: 'active' })));
   return {
@@ -87,12 +87,12 @@ export function firstMap(
     nodes: active,
     removed: [],
     ...(beganAt !== undefined && { beganAt }),
-    ...(version > LOWEST_VERSION && { version }),
+    version,
   };
 }
 
 export function versionOf(map: ClusterMap): number {
-  return map.version ?? LOWEST_VERSION;
+  return map.version ?? UNNAMED_VERSION;
 }
 
 export function nodeOf(map: ClusterMap, nodeId: string): MapNode | undefined {
@@ -170,14 +170,11 @@ export function changesMap(map: ClusterMap, node: NodeDescriptor): boolean {
  * zone. Otherwise one forgotten flag would disable zones and move most of the data.
  */
 function zoneAfter(map: ClusterMap, { nodeId, zone }: NodeDescriptor): string | undefined {
-  const known = nodeOf(map, nodeId)?.zone;
-  if (!featuresOf(versionOf(map)).has('zones')) return known;
-  return zone ?? (zonesApply(map) ? known : undefined);
+  return zone ?? (zonesApply(map) ? nodeOf(map, nodeId)?.zone : undefined);
 }
 
 /** Sets the leader zone, or unsets it with null. */
 export function withLeaderZone(map: ClusterMap, zone: string | null): ClusterMap | null {
-  requireFeature(featuresOf(versionOf(map)), 'zones', 'a leader zone');
   const { leaderZone = null, ...rest } = map;
   if (zone === leaderZone) return null;
   if (zone === null) return { ...rest, epoch: map.epoch + 1 };

@@ -3,8 +3,8 @@ import type { Logger } from '../../../base/logger.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import {
   FEATURE_VERSIONS,
-  formatOfVersion,
   LOWEST_VERSION,
+  UNNAMED_VERSION,
   type Feature,
   type Features,
 } from '../../../base/versions.js';
@@ -21,39 +21,39 @@ export interface ClusterVersionOptions {
 }
 
 /**
- * The cluster version as this node knows it (base/versions.ts). It may be behind the cluster's, and
- * is never ahead.
+ * The cluster version as this node knows it (base/versions.ts). It may be behind the cluster's.
  *
  * identity.json keeps two numbers. `format` keeps older releases out of the directory, and rises
  * first, in `prepare`. `clusterVersion` follows when the cluster map has the version. So a node
  * that starts knows its version before it has applied the end of its log, or if its copy of the map
- * is damaged.
+ * is damaged. A directory that `--upgrade-data` raises runs at the lowest version before the map has it
+ * (server/node/upgrade-data.ts).
  */
 export class ClusterVersion implements Features {
   readonly highest: number;
   readonly #options: ClusterVersionOptions;
-  #current: number;
+  #known: number;
   #format: number;
 
   constructor(options: ClusterVersionOptions) {
     this.#options = options;
     this.highest = options.highest;
-    this.#current = options.identity.clusterVersion ?? LOWEST_VERSION;
+    this.#known = options.identity.clusterVersion ?? UNNAMED_VERSION;
     this.#format = options.identity.format;
   }
 
   get current(): number {
-    return this.#current;
+    return Math.max(this.#known, LOWEST_VERSION);
   }
 
   has(feature: Feature): boolean {
-    return (bugPlanted('version-features-at-once') ? this.highest : this.#current) >= FEATURE_VERSIONS[feature];
+    return (bugPlanted('version-features-at-once') ? this.highest : this.current) >= FEATURE_VERSIONS[feature];
   }
 
   /** Why a node that can run no more than `highest` can't be in this cluster, or null. */
   tooOldReason(nodeId: string, highest: number): string | null {
-    if (highest >= this.#current) return null;
-    const problem = `every node needs a release that can run cluster version ${this.#current}`;
+    if (highest >= this.current) return null;
+    const problem = `every node needs a release that can run cluster version ${this.current}`;
     return `${problem}, but node "${nodeId}" can run ${highest} at most: start it with a newer release`;
   }
 
@@ -68,11 +68,11 @@ export class ClusterVersion implements Features {
         'upgrade_refused',
         `this node's release supports cluster versions only up to ${this.highest}; install a newer release`,
       );
-    const format = formatOfVersion(version);
-    if (format <= this.#format) return;
-    if (!this.#store((stored) => ({ ...stored, format }))) throw new CairnError('upgrade_refused', 'its disk is full');
+    if (version <= this.#format) return;
+    if (!this.#store((stored) => ({ ...stored, format: version })))
+      throw new CairnError('upgrade_refused', 'its disk is full');
     logger.info(
-      { format },
+      { format: version },
       'the data format was raised for a cluster upgrade, ' +
         `so older releases can't open the data directory of node ${identity.nodeId} any more`,
     );
@@ -80,9 +80,9 @@ export class ClusterVersion implements Features {
 
   /** Called when the cluster map contains this version. */
   learn(version: number): void {
-    if (version <= this.#current) return;
-    this.#current = version;
-    const format = Math.max(this.#format, formatOfVersion(version));
+    if (version <= this.#known || version < LOWEST_VERSION) return;
+    this.#known = version;
+    const format = Math.max(this.#format, version);
     // If the disk is full, the next start learns the version from the map again.
     this.#store((stored) => ({ ...stored, format, clusterVersion: version }));
     this.#options.logger.info({ clusterVersion: version }, 'the cluster version was raised');
@@ -95,9 +95,9 @@ export class ClusterVersion implements Features {
    * written. False if the disk is full.
    */
   meetInitialMember(version: number): boolean {
-    if (version >= this.#current || bugPlanted('version-founder-ignored')) return true;
+    if (version >= this.current || bugPlanted('version-founder-ignored')) return true;
     if (!this.#store((stored) => atVersion(stored, version))) return false;
-    this.#current = version;
+    this.#known = version;
     this.#options.logger.info(
       { clusterVersion: version },
       'the new cluster starts at a lower cluster version, because a node runs an older release',

@@ -1,5 +1,4 @@
-import { featuresOf } from '../../../base/versions.js';
-import { versionOf, type ClusterMap, type MapNode } from './cluster-map.js';
+import { type ClusterMap, type MapNode } from './cluster-map.js';
 import { placePartitions } from './ring.js';
 import { chooseVoters, oddCount } from './voters.js';
 import { zonesApply, zonesOf } from './zones.js';
@@ -37,13 +36,14 @@ export function desiredPlacementsOf(
   partitions: number,
   replicationFactor: number,
   foundingPartitions: number = partitions,
+  mayLevel: boolean = true,
 ): DesiredPlacements {
   const active = map.nodes.filter(({ state }) => state === 'active');
   const isSpread = zonesApply(map) && zonesOf({ nodes: active }).length > 1;
   const members = isSpread ? active : active.map(({ nodeId, weight }) => ({ nodeId, weight }));
   const leaders = isSpread && map.leaderZone !== undefined ? active.filter(({ zone }) => zone === map.leaderZone) : [];
   const leaderZone = leaders[0]?.zone;
-  const isLevelled = hasLevelling(map) && active.length > replicationFactor;
+  const isLevelled = mayLevel && active.length > replicationFactor;
   // Without a leader zone, nothing is gained by moving the votes of an even number of nodes.
   const chosen = (voters: readonly string[] | undefined): Partial<DesiredPlacement> | undefined =>
     voters && (voters.length % 2 === 1 || leaderZone !== undefined)
@@ -70,10 +70,6 @@ export function desiredPlacementsOf(
     })),
     leaders: idsOf(leaders),
   };
-}
-
-export function hasLevelling(map: ClusterMap): boolean {
-  return featuresOf(versionOf(map)).has('levelling');
 }
 
 /**

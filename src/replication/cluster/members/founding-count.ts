@@ -1,48 +1,39 @@
 // Founders have no leader that could choose their partition count, so each founder computes the count from the list of
-// founders. Release 0.5.0 computes another count for some lists. Releases without splits begin with 64 partitions, and
-// so does a founder with `--partitions 64`. The cluster id cannot tell these founders apart, because it must stay equal
-// across releases. So a founder that has chosen its own count adopts the count of such a founder when they meet. A
-// founder with 64 adopts no other count, so all founders end at the same count (rule founders-agree-on-the-count).
+// founders. A founder with `--partitions 64` has the same cluster id as a founder without the option (`clusterIdOf`).
+// So a founder that has chosen its own count adopts 64 when it meets such a founder, and all founders end at the same
+// count (rule founders-agree-on-the-count).
 
 import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
 import type { PeerIdentity } from '../../peers/handshake.js';
-import { changeIdentity, EARLIER_DEFAULT_PARTITIONS, type NodeIdentity } from './node-identity.js';
-import { countOfFounders, UNLEVELLED_VERSION } from './partition-count.js';
+import { changeIdentity, PARTITIONS_IN_DEFAULT_ID, type NodeIdentity } from './node-identity.js';
+import { countOfFounders } from './partition-count.js';
 
-/** The identity of a founder without `--partitions`, whose release has this highest cluster version. */
-export function withAutomaticCount(identity: NodeIdentity, version: number): NodeIdentity {
-  return { ...identity, partitions: automaticCount(identity, version), hasAutomaticCount: true };
+/** A mirror cannot split, so a standby starts with enough partitions to grow. */
+const MIN_STANDBY_PARTITIONS = 64;
+
+/** The identity of a founder without `--partitions`. */
+export function withAutomaticCount(identity: NodeIdentity): NodeIdentity {
+  const { members, replicationFactor, mirror } = identity;
+  const least = mirror?.isStandby === true ? MIN_STANDBY_PARTITIONS : 1;
+  const partitions = Math.max(least, countOfFounders(members, replicationFactor));
+  return { ...identity, partitions, hasAutomaticCount: true };
+}
+
+/** Whether a founder that has stored no data yet must adopt the count of this peer. */
+export function mustAdoptCount({ nodeId, partitions }: PeerIdentity, identity: NodeIdentity): boolean {
+  const mayAdopt = identity.hasAutomaticCount === true && identity.members.includes(nodeId);
+  return mayAdopt && partitions === PARTITIONS_IN_DEFAULT_ID && partitions !== identity.partitions;
 }
 
 /**
- * A mirror cannot split, so a standby starts with enough partitions to grow. The count is 64 because founders of
- * release 0.5.0 adopt no other count.
+ * Makes the next start treat the directory like an interrupted first start, with the adopted count. Returns false if
+ * the disk is full.
  */
-function automaticCount({ members, replicationFactor, mirror }: NodeIdentity, version: number): number {
-  const balanced = countOfFounders(members, replicationFactor, version);
-  return mirror?.isStandby === true ? Math.max(balanced, EARLIER_DEFAULT_PARTITIONS) : balanced;
-}
-
-/** The count of this peer if a founder that has stored no data yet must adopt it, and otherwise null. */
-export function countToAdopt(peer: PeerIdentity, identity: NodeIdentity): number | null {
-  // A peer that does not support its own cluster version is older than the lowest version, and is no founder.
-  const isFounder = identity.members.includes(peer.nodeId) && peer.highestVersion >= peer.clusterVersion;
-  const mayAdopt = identity.hasAutomaticCount === true && identity.partitions !== EARLIER_DEFAULT_PARTITIONS;
-  const count = peer.partitions ?? EARLIER_DEFAULT_PARTITIONS;
-  if (!isFounder || !mayAdopt || count === identity.partitions) return null;
-  return count === EARLIER_DEFAULT_PARTITIONS || count === automaticCount(identity, UNLEVELLED_VERSION) ? count : null;
-}
-
-/**
- * Makes the next start treat the directory like an interrupted first start, with this count. Returns false if the disk
- * is full.
- */
-export function adoptCount(disk: SyncDisk, dataDir: string, partitions: number): boolean {
+export function adoptCount(disk: SyncDisk, dataDir: string): boolean {
   try {
     changeIdentity(disk, dataDir, ({ hasAutomaticCount: _, ...identity }) => ({
       ...identity,
-      ...(partitions !== EARLIER_DEFAULT_PARTITIONS && { hasAutomaticCount: true }),
-      partitions,
+      partitions: PARTITIONS_IN_DEFAULT_ID,
       logId: '',
     }));
     return true;

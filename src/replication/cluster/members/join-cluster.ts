@@ -64,7 +64,7 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);
   const { foundingPartitions } = answer;
-  if (!acceptsPartitionsOption({ ...answer, members: [], contacts: answer.map.nodes }, options.partitions))
+  if (!acceptsPartitionsOption(answer, options.partitions))
     refuseOther('partitions', options.partitions, answer.partitions);
   refuseOther('replication-factor', options.replicationFactor, answer.replicationFactor);
   const { clusterId, partitions, replicationFactor, map, formerAddresses = [] } = answer;

@@ -1,7 +1,8 @@
 import { isOutOfSpace } from '../../../ports/disk.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import { adoptCount, countToAdopt } from './founding-count.js';
-import { EARLIER_DEFAULT_PARTITIONS, type Contact, type NodeIdentity } from './node-identity.js';
+import { belowLowestReason } from '../../../base/versions.js';
+import { adoptCount, mustAdoptCount } from './founding-count.js';
+import type { Contact, NodeIdentity } from './node-identity.js';
 import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity, PeerAddress } from '../../peers/handshake.js';
 import type { Refusal } from '../../peers/refusal.js';
@@ -109,26 +110,26 @@ export class KnownNodes {
 
   /** Why the peer is refused, or null. */
   admit(peer: PeerIdentity): Refusal | null {
-    return this.#adoptionRefusal(peer) ?? this.#memberRefusal(peer) ?? this.#countRefusal(peer);
+    if (this.#map !== null && wasRemoved(this.#map, peer)) {
+      return { code: 'removed', text: nonMemberReason(this.#map, peer)! };
+    }
+    return (
+      this.#versionRefusal(peer) ?? this.#adoptionRefusal(peer) ?? this.#memberRefusal(peer) ?? this.#countRefusal(peer)
+    );
   }
 
-  /**
-   * Adopts the count of another founder if necessary, and then refuses all peers (rule founders-agree-on-the-count).
-   * This comes before the cluster version is lowered, because an older release could otherwise open the directory with
-   * the wrong count after a crash.
-   */
+  /** Adopts the count of another founder if necessary, and then refuses all peers (rule founders-agree-on-the-count). */
   #adoptionRefusal(peer: PeerIdentity): Refusal | null {
     const { identity, disk, dataDir, logger, onReopen } = this.#options;
     if (!this.#hasAdoptedCount) {
-      const count = this.#isStillFounding ? countToAdopt(peer, identity) : null;
-      if (count === null) return null;
-      if (!adoptCount(disk, dataDir, count)) return { code: 'not_admitted', text: this.#diskFullReason };
+      if (!this.#isStillFounding || !mustAdoptCount(peer, identity)) return null;
+      if (!adoptCount(disk, dataDir)) return { code: 'not_admitted', text: this.#diskFullReason };
       this.#hasAdoptedCount = true;
-      const rest =
-        count === EARLIER_DEFAULT_PARTITIONS
-          ? ' and without automatic splits, because a node runs an older release or has --partitions'
-          : ', because a node runs release 0.5.0';
-      logger.info({ peer: peer.nodeId }, `the new cluster starts with ${count} partitions${rest}`);
+      logger.info(
+        { peer: peer.nodeId },
+        `the new cluster starts with ${peer.partitions} partitions and without automatic splits, ` +
+          'because a node has --partitions',
+      );
       onReopen();
     }
     return { code: 'not_admitted', text: `node "${identity.nodeId}" is adopting the partition count of its cluster` };
@@ -156,11 +157,6 @@ export class KnownNodes {
   }
 
   #memberRefusal(peer: PeerIdentity): Refusal | null {
-    if (this.#map !== null && wasRemoved(this.#map, peer)) {
-      return { code: 'removed', text: nonMemberReason(this.#map, peer)! };
-    }
-    const refusal = this.#versionRefusal(peer);
-    if (refusal !== null) return refusal;
     const reason = this.#map === null ? this.#nonContactReason(peer) : nonMemberReason(this.#map, peer);
     if (reason === null) return null;
     if (peer.mapEpoch <= this.mapEpoch) return { code: 'not_admitted', text: reason };
@@ -173,10 +169,12 @@ export class KnownNodes {
 
   #versionRefusal({ nodeId, highestVersion, clusterVersion }: PeerIdentity): Refusal | null {
     const { version } = this.#options;
+    // The peer's release may run a higher version, but the peer writes and sends as its cluster version says.
+    const outdated = belowLowestReason(`node "${nodeId}"`, clusterVersion);
+    if (outdated !== null && !bugPlanted('version-old-peer-admitted')) return { code: 'version', text: outdated };
     const isNewInitialMember =
       this.#map === null && this.missingMembers.includes(nodeId) && this.#bindings.incarnationOf(nodeId) === undefined;
-    // A peer that does not support its own cluster version is older than the lowest version, and is no founder.
-    if (isNewInitialMember && highestVersion >= clusterVersion && !version.meetInitialMember(clusterVersion)) {
+    if (isNewInitialMember && !version.meetInitialMember(clusterVersion)) {
       return { code: 'not_admitted', text: this.#diskFullReason };
     }
     const text = bugPlanted('version-hello-unchecked') ? null : version.tooOldReason(nodeId, highestVersion);

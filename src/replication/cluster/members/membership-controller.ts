@@ -1,8 +1,17 @@
 import type { Revision } from '../../../base/times.js';
+import { LOWEST_VERSION } from '../../../base/versions.js';
 import type { LeaderCache } from './leader-cache.js';
 import type { ClusterContext } from '../context.js';
 import { storeBegin } from './bootstrap.js';
-import { firstMap, withState, withoutNode, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
+import {
+  firstMap,
+  versionOf,
+  withState,
+  withVersion,
+  withoutNode,
+  type ClusterMap,
+  type NodeDescriptor,
+} from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { Setting } from '../settings.js';
 import { zonesApply } from './zones.js';
@@ -49,13 +58,14 @@ export class MembershipController {
       if (initialMembers === null) return;
       await map.change((current) => {
         if (current !== null) return null;
-        const beganAt = version.has('store-begin') ? storeBegin(host, createdAt) : undefined;
-        const autoSplit = hasAutomaticCount === true && version.has('splits');
-        return { ...firstMap(initialMembers, beganAt, version.current), ...(autoSplit && { autoSplit }) };
+        const first = firstMap(initialMembers, storeBegin(host, createdAt), version.current);
+        return { ...first, ...(hasAutomaticCount && { autoSplit: true }) };
       });
       return;
     }
     const seen = map.current;
+    // Every node that can talk to this leader was started with --upgrade-data (rule raise-needs-the-flag).
+    if (versionOf(seen) < LOWEST_VERSION) return this.#change(seen, withVersion(seen, LOWEST_VERSION)!, []);
     const { next, events } = this.#lostAndBack(seen);
     if (events.length > 0) return this.#change(seen, next, events);
     // This comes last, as it can fail while a partition has no quorum.

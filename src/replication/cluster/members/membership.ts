@@ -5,7 +5,7 @@
 import type { Redundancy, ZoneStatus } from '../../../base/cluster-json.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { CairnError } from '../../../base/errors.js';
-import { LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
+import { LOWEST_VERSION } from '../../../base/versions.js';
 import type { Timer } from '../../../ports/clock.js';
 import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { Group } from '../../groups/group.js';
@@ -19,6 +19,7 @@ import {
   changesMap,
   mustKnow,
   nodeOf,
+  versionOf,
   withAcceptedCopies,
   withLeaderZone,
   withNode,
@@ -45,7 +46,7 @@ import { committedCount } from './split-state.js';
 const POLL_INTERVAL_MS = 500;
 const BUSY_POLL_MS = 50;
 const RPC_TIMEOUT_MS = 2_000;
-/** A busy node may miss a `leave` request, and a node of an earlier release rejects all of them. */
+/** A busy node may miss a `leave` request. */
 const MAX_FAILED_LEAVES = 5;
 /** A replica that hears no leader for this many checks asks whether it is still a member. */
 const SILENT_TICKS = 4;
@@ -161,12 +162,9 @@ export class Membership {
    * `deadline_exceeded` the change may have happened. It is safe to ask again.
    */
   async request(request: MapRequest): Promise<ClusterResponse> {
-    // A leader of an older release would reject the request as malformed.
-    if (request.kind === 'leader-zone') requireFeature(this.#options.version, 'zones', 'a leader zone');
     return (await this.#endpoint.callLeader(request)) as ClusterResponse;
   }
 
-  /** Changes the map by compare-and-swap, which a leader of an earlier release also serves. */
   acceptCopies(copies: number): Promise<void> {
     return this.#options.map.update((map) => {
       if (map === null) throw noMapYet();
@@ -203,7 +201,7 @@ export class Membership {
       if (request.kind === 'join') {
         this.#refuseTooEarly(request.nodeId, current);
         this.#refuseTakenName(request, current);
-        this.#refuseOldRelease(request, current);
+        this.#refuseOldRelease(request);
       }
       const next = changeOf(request, current);
       // A new node undoes nothing, because a removed data directory cannot join again. So many can join at once.
@@ -237,12 +235,15 @@ export class Membership {
 
   /**
    * A removed node may join again only when its old member has left the meta group too. Otherwise
-   * the new data directory would be taken for the old member.
+   * the new data directory would be taken for the old member. No node joins before `--upgrade-data`
+   * has raised the map, because a new node adopts the map's version.
    */
   #refuseTooEarly(nodeId: string, map: ClusterMap | null): void {
     const { members } = this.#options.host.meta.raft.configuration;
-    const isKnown = map === null || nodeOf(map, nodeId) !== undefined;
-    if (isKnown || !members.some((member) => member.nodeId === nodeId)) return;
+    if (map === null || nodeOf(map, nodeId) !== undefined) return;
+    if (versionOf(map) < LOWEST_VERSION)
+      throw new CairnError('unavailable', 'the cluster is still raising its version; retry');
+    if (!members.some((member) => member.nodeId === nodeId)) return;
     throw new CairnError('unavailable', `node "${nodeId}" was removed a moment ago, and cannot join again yet; retry`);
   }
 
@@ -262,9 +263,9 @@ export class Membership {
    * The node that passed the request on may not have known the version yet. This leader does, as it
    * has just read the map. A member that only tells its address was checked in its hello.
    */
-  #refuseOldRelease({ nodeId, highestVersion }: MapRequest & { kind: 'join' }, map: ClusterMap | null): void {
-    if (map === null || (highestVersion === undefined && nodeOf(map, nodeId) !== undefined)) return;
-    const reason = this.#options.version.tooOldReason(nodeId, highestVersion ?? LOWEST_VERSION);
+  #refuseOldRelease({ nodeId, highestVersion }: MapRequest & { kind: 'join' }): void {
+    if (highestVersion === undefined) return;
+    const reason = this.#options.version.tooOldReason(nodeId, highestVersion);
     if (reason !== null && !bugPlanted('version-join-unchecked')) throw new CairnError('membership_refused', reason);
   }
 
@@ -374,7 +375,7 @@ export class Membership {
     }
   }
 
-  /** A node that is down, or that does not know the request, must not block its removal. */
+  /** A node that is down, or too busy to respond, must not block its removal. */
   async #isDrained(nodeId: string, epoch: number): Promise<boolean> {
     const response = await this.#endpoint.call(nodeId, { kind: 'leave', epoch }).catch(() => null);
     const failures = (this.#failedLeaves.get(nodeId) ?? 0) + 1;

@@ -1,12 +1,11 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { revisionAtMs, type Revision } from '../../../base/times.js';
-import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION, versionOfFormat } from '../../../base/versions.js';
+import { HIGHEST_VERSION, opensDirectoryFormat } from '../../../base/versions.js';
 import { readKeptJson, readKeptOrRecall, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
 import type { Clock } from '../../../ports/clock.js';
 import { randomHex, type Random } from '../../../ports/random.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Member } from './members.js';
-import { countOfFounders, UNLEVELLED_VERSION } from './partition-count.js';
 import type { PreparedSplit } from './split-state.js';
 
 /**
@@ -15,9 +14,9 @@ import type { PreparedSplit } from './split-state.js';
  * engine and log exist, and when the cluster version or the keys in use change.
  */
 export interface NodeIdentity {
-  /** Says which releases may open the directory: see `formatOfVersion`. */
+  /** Says which releases may open the directory: see `opensDirectoryFormat`. */
   readonly format: number;
-  /** The cluster version that the node knows. Absent for the lowest one. */
+  /** The cluster version that the node knows. Absent in a directory of release 0.1.1 or earlier. */
   readonly clusterVersion?: number;
   readonly nodeId: string;
   /** 32 hex digits. */
@@ -70,10 +69,6 @@ export interface Contact extends Member {
   readonly incarnation: string;
 }
 
-/** The oldest format that opens without conversion. */
-export const DATA_FORMAT = 2;
-/** The lowest format of a directory that has ever been encrypted. */
-export const ENCRYPTED_FORMAT = 11;
 export const IDENTITY_FILE = 'identity.json';
 
 export interface IdentityOptions {
@@ -90,8 +85,8 @@ export interface IdentityOptions {
   readonly highestVersion?: number;
 }
 
-/** The default count of the releases without splits. */
-export const EARLIER_DEFAULT_PARTITIONS = 64;
+/** The count that stands for a missing `--partitions` in the cluster id. Stored ids depend on it. */
+export const PARTITIONS_IN_DEFAULT_ID = 64;
 export const DEFAULT_REPLICATION_FACTOR = 3;
 
 /**
@@ -101,10 +96,10 @@ export function readIdentity(disk: SyncDisk, directory: string, options: Identit
   const identity = readKeptJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
   if (identity === null) return null;
   const { highestVersion = HIGHEST_VERSION } = options;
-  if (identity.format > DATA_FORMAT && (versionOfFormat(identity.format) ?? Infinity) > highestVersion) {
+  if (!opensDirectoryFormat(identity.format, highestVersion)) {
     throw new CairnError(
       'configuration',
-      `${directory} has data format ${identity.format}; this version reads formats up to ${formatOfVersion(highestVersion)}. ` +
+      `${directory} has data format ${identity.format}; this version reads formats up to ${highestVersion}. ` +
         'Start it with the newer version that wrote it.',
     );
   }
@@ -140,30 +135,9 @@ export function foundingPartitionsOf(counts: PartitionCounts): number {
   return counts.foundingPartitions ?? counts.partitions;
 }
 
-type Founding = PartitionCounts &
-  Pick<NodeIdentity, 'replicationFactor' | 'members' | 'contacts' | 'hasAutomaticCount'>;
-
-/**
- * A split does not change the options of its nodes, so `--partitions` may be any count that the cluster has passed. A
- * script for a cluster founded without the option may also name the count that an earlier release would have chosen:
- * 64 before there were splits, or the count of release 0.5.0. Release 0.6.0 accepts 8 for every cluster that began
- * with 16.
- */
-export function acceptsPartitionsOption(cluster: Founding, configured: number): boolean {
-  const hasPassed = (first: number): boolean =>
-    configured === first || (configured > first && configured <= cluster.partitions);
-  const founding = foundingPartitionsOf(cluster);
-  if (configured === 0 || hasPassed(founding) || (configured === 8 && founding === 16)) return true;
-  if (configured > cluster.partitions && configured === EARLIER_DEFAULT_PARTITIONS) return true;
-  const { members, contacts = [], replicationFactor } = cluster;
-  const wasFormerCount = (founders: readonly string[]): boolean =>
-    hasPassed(countOfFounders(founders, replicationFactor, UNLEVELLED_VERSION));
-  if (members.length > 0) return cluster.hasAutomaticCount === true && wasFormerCount(members);
-  // A node that has joined does not know the founders, so it tries each number of the nodes that it has found.
-  return contacts.some((_, last) => {
-    const founders = contacts.slice(0, last + 1).map(({ nodeId }) => nodeId);
-    return countOfFounders(founders, replicationFactor, HIGHEST_VERSION) === founding && wasFormerCount(founders);
-  });
+/** A split does not change the options of its nodes, so `--partitions` may be any count that the cluster has passed. */
+export function acceptsPartitionsOption(cluster: PartitionCounts, configured: number): boolean {
+  return configured === 0 || (configured >= foundingPartitionsOf(cluster) && configured <= cluster.partitions);
 }
 
 function refuseChange(flag: string, stored: number, configured: number, directory: string): void {
@@ -176,29 +150,26 @@ function refuseChange(flag: string, stored: number, configured: number, director
 
 /** A new directory starts at the highest version, and adopts its cluster's version before it stores any data. */
 export function createIdentity(options: IdentityOptions, random: Random, clock: Pick<Clock, 'wallMs'>): NodeIdentity {
-  const identity = {
-    format: DATA_FORMAT,
+  const { highestVersion = HIGHEST_VERSION } = options;
+  return {
+    format: highestVersion,
+    clusterVersion: highestVersion,
     nodeId: options.nodeId,
     clusterId: options.clusterId ?? randomHex(random, 16),
     incarnation: randomHex(random, 16),
     createdAt: revisionAtMs(clock.wallMs()),
-    partitions: options.partitions === 0 ? EARLIER_DEFAULT_PARTITIONS : options.partitions,
+    partitions: options.partitions === 0 ? PARTITIONS_IN_DEFAULT_ID : options.partitions,
     replicationFactor: options.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : options.replicationFactor,
     members: options.members ?? [options.nodeId],
     contacts: options.contacts ?? [],
     logId: '',
     ...(options.mirror && { mirror: options.mirror }),
   };
-  return atVersion(identity, options.highestVersion ?? HIGHEST_VERSION);
 }
 
 /** The identity of a directory without data, in a cluster of this version. */
-export function atVersion({ clusterVersion: _, ...identity }: NodeIdentity, version: number): NodeIdentity {
-  return {
-    ...identity,
-    format: Math.max(formatOfVersion(version), identity.keysInUse === undefined ? 0 : ENCRYPTED_FORMAT),
-    ...(version > LOWEST_VERSION && { clusterVersion: version }),
-  };
+export function atVersion(identity: NodeIdentity, version: number): NodeIdentity {
+  return { ...identity, format: version, clusterVersion: version };
 }
 
 /** Writes the identity durably and in one step. */

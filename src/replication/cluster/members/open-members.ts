@@ -1,5 +1,4 @@
 import { CairnError } from '../../../base/errors.js';
-import { LOWEST_VERSION } from '../../../base/versions.js';
 import type { PeerAddress } from '../../peers/handshake.js';
 import type { PeerTransport } from '../../peers/transport.js';
 import type { ClusterContext } from '../context.js';
@@ -45,7 +44,7 @@ export interface MembersOptions extends ClusterContext {
 export async function openMembers(
   options: MembersOptions,
 ): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade; readonly clusterMap: Setting<ClusterMap> }> {
-  const { nodeId, host, identity, settings, peers, version, known, zone = '', logger } = options;
+  const { nodeId, host, identity, settings, peers, known, zone = '', logger } = options;
   const warnOfZones = zoneWarnings(nodeId, zone, logger);
   const map = await settings.open(CLUSTER_MAP, (changed) => {
     known.mapChanged(changed);
@@ -53,9 +52,7 @@ export async function openMembers(
     warnOfZones(changed);
     options.onMapChanged();
   });
-  // Requests omit the zone while the leader may run a release without zones.
-  const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> =>
-    name !== '' && version.has('zones') ? { zone: name } : {};
+  const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> => (name === '' ? {} : { zone: name });
   const descriptor = (): NodeDescriptor => ({
     nodeId,
     incarnation: identity.incarnation,
@@ -89,10 +86,6 @@ export async function openMembers(
         'protocol_error',
         `a node that is not a member can only ask to join, so its request "${request.kind}" was rejected`,
       );
-    }
-    // The leader checks the version too, unless it runs release 0.1.1, which accepts any release.
-    if (highestVersion < LOWEST_VERSION) {
-      throw new CairnError('membership_refused', version.tooOldReason(request.nodeId, highestVersion)!);
     }
     const response = await membership.request({ ...request, highestVersion, ...inZone(hello.zone) });
     return { ...response, formerAddresses: options.copies.formerAddresses };

@@ -1,12 +1,8 @@
 import { MAX_PARTITIONS } from '../../../base/split-json.js';
-import { FEATURE_VERSIONS } from '../../../base/versions.js';
 import { firstMap, type ClusterMap, type MapNode } from './cluster-map.js';
-import { desiredPlacementsOf, hasLevelling } from './desired-placement.js';
+import { desiredPlacementsOf } from './desired-placement.js';
 import { REPLICA_TOLERANCE } from './levelling.js';
 import { byZone, zonesApply } from './zones.js';
-
-/** The highest cluster version of release 0.5.0. Its counts must never change, because founders compare them. */
-export const UNLEVELLED_VERSION: number = FEATURE_VERSIONS.levelling - 1;
 
 /** The highest load of a node, as a multiple of its share. */
 interface Imbalance {
@@ -23,6 +19,8 @@ export interface CurrentLayout {
   readonly partitions: number;
   readonly foundingPartitions?: number;
   readonly replicationFactor: number;
+  /** Judges the balance as release 0.5.0 did, which has chosen the count of some stored clusters. */
+  readonly isUnlevelled?: boolean;
 }
 
 /**
@@ -32,21 +30,21 @@ export interface CurrentLayout {
 export function balancedPartitionCount(map: ClusterMap, layout: CurrentLayout): number {
   const activeCount = map.nodes.filter(({ state }) => state === 'active').length;
   if (activeCount <= layout.replicationFactor) return layout.partitions;
-  const limit = limitOf(map, imbalanceOf(map, MAX_PARTITIONS, layout));
+  const limit = limitOf(layout, imbalanceOf(map, MAX_PARTITIONS, layout));
   const isEven = ({ replicas, leaders }: Imbalance): boolean => replicas <= limit.replicas && leaders <= limit.leaders;
   let count = layout.partitions;
   while (count < MAX_PARTITIONS && (count < activeCount || !isEven(imbalanceOf(map, count, layout)))) count *= 2;
   return count;
 }
 
-/** The count that these founders compute if their release has this highest cluster version. */
-export function countOfFounders(nodeIds: readonly string[], replicationFactor: number, version: number): number {
+/** The count that these founders compute. It must never change, because founders of different releases compare it. */
+export function countOfFounders(nodeIds: readonly string[], replicationFactor: number): number {
   const nodes = nodeIds.map((nodeId) => ({ nodeId, incarnation: '', host: '', port: 0, clientPort: 0 }));
-  return balancedPartitionCount(firstMap(nodes, undefined, version), { partitions: 1, replicationFactor });
+  return balancedPartitionCount(firstMap(nodes), { partitions: 1, replicationFactor });
 }
 
-function limitOf(map: ClusterMap, best: Imbalance): Imbalance {
-  if (!hasLevelling(map))
+function limitOf({ isUnlevelled }: CurrentLayout, best: Imbalance): Imbalance {
+  if (isUnlevelled)
     return { replicas: Math.max(MAX_UNLEVELLED_IMBALANCE, NEAR_BEST * best.replicas), leaders: Infinity };
   const limit = (kind: keyof Imbalance): number =>
     best[kind] <= MAX_IMBALANCE[kind] ? MAX_IMBALANCE[kind] : NEAR_BEST * best[kind];
@@ -55,7 +53,8 @@ function limitOf(map: ClusterMap, best: Imbalance): Imbalance {
 
 /** A node's replicas are compared within its zone, and its leaderships among the nodes that may lead. */
 function imbalanceOf(map: ClusterMap, count: number, layout: CurrentLayout): Imbalance {
-  const { partitions, leaders } = desiredPlacementsOf(map, count, layout.replicationFactor, layout.foundingPartitions);
+  const { replicationFactor, foundingPartitions, isUnlevelled } = layout;
+  const { partitions, leaders } = desiredPlacementsOf(map, count, replicationFactor, foundingPartitions, !isUnlevelled);
   const storedBy = (nodeId: string): number => partitions.filter(({ nodes }) => nodes.includes(nodeId)).length;
   const ledBy = (nodeId: string): number => partitions.filter(({ leader }) => leader === nodeId).length;
   const active = map.nodes.filter(({ state }) => state === 'active');

@@ -10,8 +10,7 @@ import { isZone } from './zones.js';
 export type MembershipRequest =
   /**
    * From a node that wants to join the cluster, or that has a new address or zone. Any node takes
-   * it. The node that a joining node asks adds `highestVersion` and `zone` from its hello, if its
-   * own release knows them.
+   * it. The node that a joining node asks adds `highestVersion` and `zone` from its hello.
    */
   | ({ readonly kind: 'join'; readonly highestVersion?: number } & NodeDescriptor)
   | { readonly kind: 'state'; readonly nodeId: string; readonly state: NodeState }

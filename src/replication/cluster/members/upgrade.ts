@@ -136,17 +136,7 @@ export class Upgrade {
   }
 
   async #ask(nodeId: string, request: UpgradeRequest, timeoutMs: number): Promise<number> {
-    try {
-      return (await this.#endpoint.call(nodeId, request, timeoutMs)).version;
-    } catch (error) {
-      if (errorOrThrow(error).code !== 'not_implemented') throw error;
-      // Release 0.1.1, which has the lowest version, does not know this RPC.
-      if (request.kind === 'upgrade' || request.kind === 'highest') return LOWEST_VERSION;
-      throw new CairnError(
-        'upgrade_refused',
-        `the node's release supports cluster versions only up to ${LOWEST_VERSION}`,
-      );
-    }
+    return (await this.#endpoint.call(nodeId, request, timeoutMs)).version;
   }
 }
 

@@ -2,7 +2,6 @@
 // the cluster map stores it. Zones take effect only when every node has a zone. Otherwise each step of a rolling
 // restart would move data (rule zones-count-together).
 import { groupBy } from '../../../base/group-by.js';
-import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 
 interface ZonedNode {
   readonly nodeId: string;
@@ -12,7 +11,6 @@ interface ZonedNode {
 /** The part of the cluster map that concerns zones. */
 interface ZonedMap {
   readonly nodes: readonly ZonedNode[];
-  readonly version?: number;
 }
 
 /** Zone names have the same syntax as node ids. */
@@ -23,8 +21,7 @@ export function isZone(value: unknown): value is string {
 }
 
 /** Whether zones are in effect. Once this is true, no change of the map makes it false. */
-export function zonesApply({ nodes, version = LOWEST_VERSION }: ZonedMap): boolean {
-  if (!featuresOf(version).has('zones')) return false;
+export function zonesApply({ nodes }: ZonedMap): boolean {
   return nodes.every(hasZone);
 }
 

@@ -20,7 +20,7 @@ const MAP = firstMap([
 const NEW = { nodeId: 'n3', incarnation: 'three', host: 'c', port: 9091, clientPort: 0 };
 
 test('every change keeps the version, and the members of the map and of its nodes that a later release has added', () => {
-  const later = { ...MAP, version: 6, zones: ['a'], nodes: MAP.nodes.map((node) => ({ ...node, zone: 'a' })) };
+  const later = { ...MAP, version: 6, racks: ['a'], nodes: MAP.nodes.map((node) => ({ ...node, rack: 'a' })) };
   const read = CLUSTER_MAP.decode(Buffer.from(JSON.stringify(later)));
   for (const changed of [
     withNode(read, NEW),
@@ -30,8 +30,8 @@ test('every change keeps the version, and the members of the map and of its node
     withoutNode(read, 'n2'),
     withVersion({ ...read, version: 5 }, 6),
   ]) {
-    const { version, zones, nodes } = changed as typeof later;
-    assert.deepEqual([version, zones, nodes[0]!.zone], [6, ['a'], 'a']);
+    const { version, racks, nodes } = changed as typeof later;
+    assert.deepEqual([version, racks, nodes[0]!.rack], [6, ['a'], 'a']);
   }
   assert.equal(withVersion(read, 5), null);
 });

@@ -3,13 +3,9 @@ import { test } from 'node:test';
 import type { Host } from '../../../../sim/cluster/host.js';
 import { DATA_DIR } from '../../../../sim/cluster/sim-cluster.js';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { readCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.js';
-import { UNLEVELLED_VERSION } from '../../../../src/replication/cluster/members/partition-count.js';
 import { nodesOf, split, untilSplit } from '../../../database/splits/splitting.js';
-
-const BEFORE_SPLITS = FEATURE_VERSIONS.splits - 1;
 
 /** Founders without `--partitions`, which have not started yet. They are expected to agree on `groups` partitions. */
 function founders(nodes: number, groups: number, seed = 1): StagedCluster {
@@ -74,52 +70,19 @@ test('a cluster that was founded with --partitions does not split by itself when
   world.cluster.stopAll();
 });
 
-const FOUNDERS_WITH_64: Readonly<Record<string, (world: StagedCluster, host: Host) => Promise<void> | void>> = {
-  'an older release': (_, host) => void (host.highestVersion = BEFORE_SPLITS),
-  '--partitions 64': (_, host) => setPartitions(host, 64),
-  'a directory that an older release has begun': async (world, host) => {
-    const { highestVersion } = host;
-    host.highestVersion = BEFORE_SPLITS;
-    await world.run(world.cluster.start(host));
-    world.cluster.kill(host, 'exit');
-    host.highestVersion = highestVersion;
-  },
-};
-
-for (const [what, prepare] of Object.entries(FOUNDERS_WITH_64)) {
-  for (const order of ['n1 n2 n3', 'n2 n1 n3', 'n2 n3 n1']) {
-    test(`Rule founders-agree-on-the-count: n1 has ${what}, and the founders start in the order ${order}`, async () => {
-      const world = founders(3, 64);
-      await prepare(world, world.host('n1'));
-      await startInTurn(world, order.split(' '));
-      await assertFormed(world, 64, false);
-      world.cluster.stopAll();
-    });
-  }
-}
-
-for (const order of ['n1 n2 n3 n4 n5 n6', 'n2 n3 n4 n5 n6 n1']) {
-  test(`Rule founders-agree-on-the-count: n1 has release 0.5.0, and the founders start in the order ${order}`, async () => {
-    const world = founders(6, 8);
-    world.host('n1').highestVersion = UNLEVELLED_VERSION;
+for (const order of ['n1 n2 n3', 'n2 n1 n3', 'n2 n3 n1']) {
+  test(`Rule founders-agree-on-the-count: n1 has --partitions 64, and the founders start in the order ${order}`, async () => {
+    const world = founders(3, 64);
+    setPartitions(world.host('n1'), 64);
     await startInTurn(world, order.split(' '));
-    await assertFormed(world, 8, true);
+    await assertFormed(world, 64, false);
     world.cluster.stopAll();
   });
 }
 
-test('Rule founders-agree-on-the-count: founders adopt the count of release 0.5.0, and then 64', async () => {
-  const world = founders(6, 64);
-  world.host('n5').highestVersion = UNLEVELLED_VERSION;
-  world.host('n6').highestVersion = BEFORE_SPLITS;
-  await startInTurn(world, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']);
-  await assertFormed(world, 64, false);
-  world.cluster.stopAll();
-});
-
 test('Rule founders-agree-on-the-count: a founder adopts 64 from another founder that has adopted it', async () => {
   const world = founders(3, 64);
-  world.host('n1').highestVersion = BEFORE_SPLITS;
+  setPartitions(world.host('n1'), 64);
   world.cutOff(world.host('n1'), [world.host('n2')]);
   await startInTurn(world, ['n3', 'n2', 'n1']);
   await world.until('n3 has 64 partitions', () => world.groupsOf(world.host('n3')).length === 64);
@@ -131,14 +94,10 @@ test('Rule founders-agree-on-the-count: founders that lose power while they adop
   for (let delayMs = 0; delayMs < 12; delayMs += 3) {
     const world = founders(3, 64, 1 + delayMs);
     const host = world.host('n2');
-    world.host('n1').highestVersion = BEFORE_SPLITS;
+    setPartitions(world.host('n1'), 64);
     await startInTurn(world, ['n2', 'n3']);
     void world.cluster.start(world.host('n1'));
-    await world.until('n2 has adopted the count', () => {
-      const { partitions, format } = storedIdentity(host);
-      assert.ok(partitions === 64 || format > BEFORE_SPLITS, 'an older release cannot open another count');
-      return partitions === 64;
-    });
+    await world.until('n2 has adopted the count', () => storedIdentity(host).partitions === 64);
     if (delayMs > 0) await world.run(world.cluster.sleep(delayMs));
     world.cluster.kill(host, 'power-loss');
     await world.run(world.cluster.start(host));
@@ -174,18 +133,6 @@ test('founders keep their data when their own cluster splits to 64', async () =>
   world.cluster.stopAll();
 });
 
-test('an older release joins a single node whose directory an older release has made', async () => {
-  const world = founders(1, 64);
-  await FOUNDERS_WITH_64['a directory that an older release has begun']!(world, world.host('n1'));
-  await world.start();
-  const joiner = world.cluster.add('n2');
-  joiner.highestVersion = BEFORE_SPLITS;
-  await world.run(world.cluster.start(joiner));
-  await assertFormed(world, 64, false);
-  assert.equal(joiner.highestVersion, BEFORE_SPLITS);
-  world.cluster.stopAll();
-});
-
 test('a node whose join was interrupted takes the count of its cluster', async () => {
   const world = founders(1, 1);
   await world.start();
@@ -196,17 +143,6 @@ test('a node whose join was interrupted takes the count of its cluster', async (
   await world.run(world.cluster.start(joiner));
   await assertFormed(world, 1, true);
   assert.equal(storedIdentity(joiner).hasAutomaticCount, undefined);
-  world.cluster.stopAll();
-});
-
-test('--partitions 64, the default of earlier releases, neither keeps a node out of a new cluster nor fixes the count', async () => {
-  const world = founders(1, 1);
-  await world.start();
-  const joiner = world.cluster.add('n2');
-  setPartitions(joiner, 64);
-  await world.run(world.cluster.start(joiner));
-  await assertFormed(world, 1, true);
-  assert.equal(joiner.running!.node.splits.hasFixedCount, false);
   world.cluster.stopAll();
 });
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { withWeight, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
 import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.js';
 import { balancedPartitionCount } from '../../../../src/replication/cluster/members/partition-count.js';
@@ -9,10 +8,6 @@ import { counts, nodesIn, SEEDED, unzonedMap, zonedMap } from './zoned-maps.js';
 
 /** The partition count for each number of equal nodes. */
 const COUNTS = new Map([4, 8, 16, 16, 8, 16, 16, 32, 32].map((count, i) => [4 + i, count]));
-
-function levelled(map: ClusterMap): ClusterMap {
-  return { ...map, version: FEATURE_VERSIONS.levelling };
-}
 
 function named(nodes: number, run: number): ClusterMap {
   return unzonedMap(Array.from({ length: nodes }, (_, i) => `set${run}-n${i}`));
@@ -49,7 +44,7 @@ function movedReplicas(from: ClusterMap, to: ClusterMap, count: number): number 
 test('of 4 to 12 equal nodes, none stores more than 1.2 times its share, or leads more than 1.35 times', () => {
   for (const [nodes, expected] of COUNTS) {
     for (let run = 0; run < SEEDED.numRuns; run++) {
-      const map = levelled(named(nodes, run));
+      const map = named(nodes, run);
       // The cluster was founded with these nodes, or has grown from one partition.
       const founding = run % 2 === 0 ? undefined : 1;
       assert.equal(countOf(map, founding), expected);
@@ -65,11 +60,11 @@ test('the same bounds hold with weights, and with three or more equal zones', ()
     [1, 1, 1, 1],
     [2, 2, 2, 2, 2],
   ].map((sizes) => zonedMap(nodesIn(sizes)));
-  for (const map of [withWeight(named(7, 0), 'set0-n1', 2)!, ...zoned].map(levelled)) assertBalanced(map, countOf(map));
+  for (const map of [withWeight(named(7, 0), 'set0-n1', 2)!, ...zoned]) assertBalanced(map, countOf(map));
 });
 
 test('a weight that no count can honour does not cause the highest count', () => {
-  assert.ok(countOf(levelled(withWeight(named(4, 0), 'set0-n1', 100)!)) <= 32);
+  assert.ok(countOf(withWeight(named(4, 0), 'set0-n1', 100)!) <= 32);
 });
 
 test('a joining node moves little more than its share with 64 partitions, and less than twice its share with 16', () => {
@@ -80,25 +75,14 @@ test('a joining node moves little more than its share with 64 partitions, and le
   ] as const) {
     for (let nodes = 4; nodes <= 10; nodes++) {
       let moved = 0;
-      for (let run = 0; run < runs; run++)
-        moved += movedReplicas(levelled(named(nodes - 1, run)), levelled(named(nodes, run)), count);
+      for (let run = 0; run < runs; run++) moved += movedReplicas(named(nodes - 1, run), named(nodes, run), count);
       assert.ok(moved / runs <= (limit * 3 * count) / nodes, `${nodes} nodes: ${moved / runs} replicas`);
     }
   }
 });
 
-test('the upgrade moves at most a quarter of the replicas, and changes nothing on three nodes', () => {
-  for (const nodes of COUNTS.keys()) {
-    const map = named(nodes, 0);
-    assert.ok(movedReplicas(map, levelled(map), countOf(map)) <= (3 * countOf(map)) / 4);
-  }
-  assert.deepEqual(desiredPlacementsOf(levelled(named(3, 0)), 64, 3), desiredPlacementsOf(named(3, 0), 64, 3));
-});
-
 test('the levelled placement never changes, because the nodes of all later releases must agree on it', () => {
   const maps = [named(4, 0), named(10, 0), withWeight(named(7, 0), 'set0-n1', 2)!, zonedMap(nodesIn([4, 3, 2, 1]))];
-  const text = JSON.stringify(
-    maps.map((map) => [8, 16].map((count) => desiredPlacementsOf(levelled(map), count, 3, 1))),
-  );
+  const text = JSON.stringify(maps.map((map) => [8, 16].map((count) => desiredPlacementsOf(map, count, 3, 1))));
   assert.equal(createHash('sha256').update(text).digest('hex').slice(0, 16), '9bfac7ad126597e8');
 });

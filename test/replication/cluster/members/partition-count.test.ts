@@ -39,8 +39,9 @@ test('nine nodes get 16 partitions, whatever their names', () => {
   }
 });
 
-test('the counts of release 0.5.0 never change, because founders adopt them', () => {
-  const found = [4, 5, 6, 7, 8, 12].map((nodes) => balancedPartitionCount(unzonedMap(numbered(nodes)), FOUNDING));
+test('the counts of release 0.5.0 never change, because its clusters would otherwise split', () => {
+  const layout = { ...FOUNDING, isUnlevelled: true };
+  const found = [4, 5, 6, 7, 8, 12].map((nodes) => balancedPartitionCount(unzonedMap(numbered(nodes)), layout));
   assert.deepEqual(found, [4, 8, 8, 8, 8, 16]);
 });
 

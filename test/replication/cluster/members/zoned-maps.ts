@@ -1,5 +1,4 @@
 import fc from 'fast-check';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import {
   firstMap,
   withNode,
@@ -24,12 +23,8 @@ export function descriptor(nodeId: string, zone?: string): NodeDescriptor {
   return { nodeId, incarnation: `i-${nodeId}`, host: nodeId, port: 9091, clientPort: 0, ...(zone && { zone }) };
 }
 
-export function unzonedMap(nodeIds: readonly string[], version = FEATURE_VERSIONS.zones): ClusterMap {
-  return firstMap(
-    nodeIds.map((nodeId) => descriptor(nodeId)),
-    undefined,
-    version,
-  );
+export function unzonedMap(nodeIds: readonly string[]): ClusterMap {
+  return firstMap(nodeIds.map((nodeId) => descriptor(nodeId)));
 }
 
 export function zonedMap(nodeIds: readonly string[]): ClusterMap {

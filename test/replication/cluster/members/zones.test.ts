@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import {
   CLUSTER_MAP,
   nodeOf,
@@ -41,13 +40,6 @@ test('Rule zones-count-together: nothing moves until the last node has its zone'
 test('one zone places as no zones do', () => {
   const nodes = nodesIn([7]);
   assert.deepEqual(goalsOf(withLeaderZone(zonedMap(nodes), 'a')!), goalsOf(unzonedMap(nodes)));
-});
-
-test('Rule nothing-new-before-the-version: the map of an older version takes no zone', () => {
-  const map = unzonedMap(['a1'], FEATURE_VERSIONS.zones - 1);
-  assert.equal(withNode(map, descriptor('a1', 'a')), null);
-  assert.doesNotMatch(JSON.stringify(withNode(map, descriptor('b1', 'b'))), /zone/i);
-  assert.throws(() => withLeaderZone(map, 'a'), { code: 'not_implemented', message: /cairn cluster upgrade/ });
 });
 
 test('a node without a zone can join only while zones do not count', () => {

@@ -12,6 +12,7 @@ import { recoverSegments } from '../../../../src/storage/log/recovery.js';
 import { recordPayloadStart, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
 import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 import type { NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.js';
+import { LOWEST_VERSION } from '../../../../src/base/versions.js';
 import { logFiles } from '../../../../src/server/node/format-1/prepare.js';
 import { isOfFormat1, upgradeFormat1 } from '../../../../src/server/node/format-1/upgrade.js';
 import type { Node } from '../../../../src/server/node/node.js';
@@ -90,12 +91,12 @@ async function checkNode(machine: SimMachine, old: OldDirectory, compacts = fals
       states.push({ term, vote, lastIndex: raft.lastIndex, lastTerm: raft.termAt(raft.lastIndex) });
     }
   };
-  const { node } = await SimNode.start(machine, { partitions: PARTITIONS, tuning: { onRecovered } });
+  const { node } = await SimNode.start(machine, { partitions: PARTITIONS, upgradeData: true, tuning: { onRecovered } });
   const state = { term: TERM, vote: VOTE, lastIndex: old.lastIndex, lastTerm: TERM };
   assert.deepEqual(states, [state, state]);
   assert.ok(node.log.clockBound >= old.clockBound);
   assert.equal(node.membership.map?.nodes.length, old.members.length);
-  assert.deepEqual([identityOn(machine).format, identityOn(machine).upgradedFrom], [2, 1]);
+  assert.deepEqual([identityOn(machine).format, identityOn(machine).upgradedFrom], [LOWEST_VERSION, 1]);
   const applied = old.versions.filter((version) => isAlone || !old.uncommitted.includes(version));
   if (compacts) await machine.scheduler.run(node.engine.compact());
   await machine.scheduler.run(checkRows(node, applied));

@@ -1,0 +1,54 @@
+// A node runs only at the lowest cluster version or later, but it opens the data of every release. An older directory
+// is therefore raised in two steps, and only if the operator asks with --upgrade-data (rule raise-needs-the-flag):
+//
+// 1. Each node raises the `format` of its directory before the engine opens. That keeps out the releases that would take
+//    new files for damage. From then on the node runs at the lowest version, and refuses peers below it.
+// 2. The first leader of the meta group writes the version into the map, and each node stores it as `clusterVersion`.
+//
+// Until step 2, every start needs the flag. A node that was raised by mistake, beside running old peers, therefore
+// still has their cluster version, and can return to them with a release from 0.9.0 to 0.11.0.
+
+import { CairnError } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { belowLowestReason, LOWEST_VERSION, UNNAMED_VERSION } from '../../base/versions.js';
+import { isOutOfSpace } from '../../ports/disk.js';
+import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
+import type { UpgradeOptions } from './format-1/prepare.js';
+
+function outdatedReason(dataDir: string, { clusterId, clusterVersion = UNNAMED_VERSION }: NodeIdentity): string | null {
+  // A directory that has joined no cluster has no data, and takes the version of the cluster that it joins.
+  return clusterId === '' ? null : belowLowestReason(dataDir, clusterVersion);
+}
+
+/** Throws `configuration` if the directory needs `--upgrade-data`, and the flag is not set. */
+export function refuseOldDirectory(
+  { dataDir, upgradeData }: { readonly dataDir: string; readonly upgradeData?: boolean },
+  identity: NodeIdentity,
+): void {
+  const reason = upgradeData === true ? null : outdatedReason(dataDir, identity);
+  if (reason !== null) throw new CairnError('configuration', `${reason}. Nothing was changed`);
+}
+
+/** Step 1. Returns the identity with which the engine may open. */
+export async function raiseDirectory(options: UpgradeOptions, stored: NodeIdentity): Promise<NodeIdentity> {
+  const { dataDir, disk, logger } = options;
+  if (outdatedReason(dataDir, stored) === null) return stored;
+  const converted = isOfFormat1(stored) ? await upgradeFormat1(options, stored) : stored;
+  if (bugPlanted('version-format-not-raised')) return converted;
+  const identity = { ...converted, format: Math.max(converted.format, LOWEST_VERSION) };
+  try {
+    // Also after a restart: the process that raised the format may have been killed before that was durable.
+    writeIdentity(disk.blocking, dataDir, identity);
+  } catch (cause) {
+    if (!isOutOfSpace(cause)) throw cause;
+    throw new CairnError('disk_full', `${dataDir}: the disk is too full for --upgrade-data; free some space`, {
+      cause,
+    });
+  }
+  logger.info(
+    { dataDir, format: identity.format },
+    'the data format was raised; keep --upgrade-data until this node logs that the cluster version was raised',
+  );
+  return identity;
+}
