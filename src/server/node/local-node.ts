@@ -317,7 +317,6 @@ function openEngine(options: LocalNodeOptions, parts: Parts, space: DiskSpace): 
     disk: options.disk,
     executor: options.executor,
     clock: options.clock,
-    features: options.features,
     ...(keys && { keys, random: options.random }),
     memtableSizeBytes: options.memtableSizeBytes,
     blockCacheSizeBytes: options.blockCacheSizeBytes,

@@ -1,7 +1,6 @@
 import { PLAIN } from '../../base/key-id.js';
 import type { Logger } from '../../base/logger.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import type { TableOptions } from '../lsm/table/table-builder.js';
 import type { GroupState } from '../lsm/version/version-edit.js';
@@ -53,8 +52,6 @@ export interface EngineOptions {
    */
   readonly targetTableSizeBytes?: number;
   readonly table?: Partial<TableOptions>;
-  /** Decides on the format of new tables. Default: the newest format. */
-  readonly features?: Features;
   /** The keys of encrypted files, and which of them new files get. Default: no encryption. */
   readonly keys?: DirectoryKeys;
   /** Size limit of level 1. Each further level may be 10 times larger. Default: 4 memtables. */
@@ -115,16 +112,12 @@ export const DEFAULT_ENGINE_TABLE_OPTIONS: Partial<TableOptions> = { blockSizeBy
 const ENCRYPTED_BLOCK_SIZE_BYTES = 6 * 1024;
 
 /** The options of new tables. */
-export function tableOptionsOf({
-  table,
-  keys,
-  features,
-}: Pick<EngineOptions, 'table' | 'keys' | 'features'>): Partial<TableOptions> {
+export function tableOptionsOf({ table, keys }: Pick<EngineOptions, 'table' | 'keys'>): Partial<TableOptions> {
   const isEncrypted = keys !== undefined && keys.writingId !== PLAIN;
   return {
     ...DEFAULT_ENGINE_TABLE_OPTIONS,
     ...(isEncrypted && { blockSizeBytes: ENCRYPTED_BLOCK_SIZE_BYTES }),
-    compressValues: features?.has('compressed-values') ?? true,
+    compressValues: true,
     ...table,
   };
 }

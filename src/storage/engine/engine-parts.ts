@@ -141,7 +141,7 @@ export class EngineParts {
       },
       targetTableBytes:
         options.targetTableSizeBytes ?? Math.min(MAX_TARGET_TABLE_SIZE_BYTES, options.memtableSizeBytes),
-      tableOptions: () => tableOptionsOf(options),
+      tableOptions: tableOptionsOf(options),
       closing: this.#closing,
       onError: (error) => this.#fail(error),
     };

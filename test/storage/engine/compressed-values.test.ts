@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { featuresOf, type Feature } from '../../../src/base/versions.js';
 import { NO_DIRECTORY_KEYS } from '../../../src/encoding/codec/keyring.js';
 import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.js';
 import { isCompressedRecord } from '../../../src/storage/lsm/table/compressed-values.js';
@@ -29,11 +28,10 @@ function encodingsOn(disk: SimDisk): number[] {
   return [...found].sort((a, b) => a - b);
 }
 
-test('Rule nothing-new-before-the-version: tables get compressed values only from cluster version 20 on', async () => {
-  let version = 19;
-  const features = { has: (feature: Feature) => featuresOf(version).has(feature) };
-  const harness = await openHarness(newDisk(), { ...OPTIONS, features });
-  const { engine, disk } = harness;
+test('tables without compressed values are read beside newer tables, and get them in a merge', async () => {
+  const disk = newDisk();
+  let harness = await openHarness(disk, { ...OPTIONS, table: { compressValues: false } });
+  let { engine } = harness;
   await engine.replicas.createAll([1]);
   const prng = new Prng(1);
   const expected = new Map<string, Uint8Array | null>();
@@ -59,7 +57,11 @@ test('Rule nothing-new-before-the-version: tables get compressed values only fro
   await writeTable();
   await engine.compact();
   await assertReads([COMPRESSION_LZ4]);
-  version = 20;
+  await engine.close();
+  const { now } = harness;
+  harness = await openHarness(disk, OPTIONS);
+  harness.now = now;
+  ({ engine } = harness);
   await writeTable();
   await assertReads([COMPRESSION_LZ4, COMPRESSION_VALUES]);
   await writeTable();

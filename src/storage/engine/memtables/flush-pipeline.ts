@@ -29,7 +29,7 @@ export interface FlushContext {
    * An Int32: above 0 while a flush waits for its worker. Urgent compaction slices then end early.
    */
   readonly flushesWaiting: SharedArrayBuffer;
-  readonly tableOptions: () => Partial<TableOptions>;
+  readonly tableOptions: Partial<TableOptions>;
   readonly onInstalled: (captured: CapturedState, added: OpenTable | null) => void;
   readonly onError: (error: unknown) => void;
 }
@@ -123,7 +123,7 @@ export class FlushPipeline {
         buffer: held.memtable.buffer,
         fileNumber,
         path: store.path(fileNumber),
-        table: tableOptions(),
+        table: tableOptions,
         keys: store.keys,
         floor: version.historyFloor,
         liveReplicas: [...version.liveReplicas],

@@ -206,7 +206,7 @@ export class ReplicaImporter {
 
   async #buildTable(buffer: SharedArrayBuffer, byteLength: number): Promise<void> {
     const { executor, store } = this.#context;
-    const table = this.#context.tableOptions();
+    const table = this.#context.tableOptions;
     const built = await this.#runJob('snapshot table', ({ fileNumber, path }) => {
       const input = { buffer, byteLength, replicaId: this.replicaId, fileNumber, path, table, keys: store.keys };
       // The group lacks a replica until the import ends, so this job must not queue behind compactions.
@@ -306,7 +306,7 @@ export class ReplicaImporter {
       lastRow: null,
       sorted: [run.map(({ fileNumber }) => ({ fileNumber, path: store.path(fileNumber) }))],
       targetBytes: targetTableBytes,
-      table: tableOptions(),
+      table: tableOptions,
       keys: store.keys,
       // Nothing is dropped.
       floor: 0,

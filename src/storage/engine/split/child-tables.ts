@@ -147,7 +147,7 @@ export class ChildTables {
         resumeAfter: after,
         lastRow: replicaStart(parent.replicaId + 1),
         targetBytes: this.#sliceBytes(parent),
-        table: tableOptions(),
+        table: tableOptions,
         keys: store.keys,
         floor: view.version.historyFloor,
         liveReplicas: [parent.replicaId],

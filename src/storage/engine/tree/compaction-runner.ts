@@ -204,7 +204,7 @@ export class CompactionRunner {
       sorted: levels.map((tables) => tables.filter(isWhole).map(share)).filter((tables) => tables.length > 0),
       lastRow: compaction.lastRow,
       targetBytes: compaction.targetBytes ?? targetTableBytes,
-      table: tableOptions(),
+      table: tableOptions,
       keys: store.keys,
       floor: version.historyFloor,
       liveReplicas: [...version.liveReplicas],

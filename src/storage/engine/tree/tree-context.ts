@@ -24,8 +24,7 @@ export interface TreeContext {
   readonly tablesDirectory: string;
   readonly limits: CompactionLimits;
   readonly targetTableBytes: number;
-  /** The options of a new table. They change with the cluster version. */
-  readonly tableOptions: () => Partial<TableOptions>;
+  readonly tableOptions: Partial<TableOptions>;
   /** An Int32: above 0 when the engine closes. */
   readonly closing: SharedArrayBuffer;
   /** Called for a failure that must end the node. */

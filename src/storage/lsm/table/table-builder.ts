@@ -37,7 +37,7 @@ export interface TableOptions {
   /** 0: no filter. */
   readonly bloomBitsPerRow: number;
   readonly compress: boolean;
-  /** Large values may be compressed one by one. Releases below cluster version 20 cannot read such a table. */
+  /** Large values may be compressed one by one. */
   readonly compressValues: boolean;
 }
 
