@@ -17,13 +17,11 @@ export function hasSeveralPlacements({ operations }: Batch): boolean {
 }
 
 /**
- * The rejection that a leader records for a batch that may be retried. It permits the router to split the batch. A node
- * of release 0.4.0 passes it to the client instead, so it must not claim that nothing was written.
+ * The rejection that a leader records for a batch that may be retried. It permits the router to split the batch. Its
+ * outcome is unknown, because another attempt may have written the pieces.
  */
 export function splitPermission({ extra }: CairnError): CairnError {
-  const message =
-    'the batch exceeds one log entry, and this node cannot split it; another attempt may have written its keys; ' +
-    'retry at a node of release 0.5.0 or later, or write fewer keys at once';
+  const message = 'the batch exceeds one log entry, and must be split; another attempt may have written its keys';
   return new CairnError('too_large', message, { extra: { ...extra, outcome: 'unknown' } });
 }
 

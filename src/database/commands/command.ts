@@ -231,7 +231,7 @@ export interface Answer extends EtcdResult {
   readonly results?: readonly Outcome[];
   /** Whether all comparisons of a transaction held. */
   readonly succeeded?: boolean;
-  /** The position of a comparison that was false. A node of 0.7.0 does not report it. */
+  /** The position of a comparison that was false. An idempotency record of 0.7.0 or earlier lacks it. */
   readonly failedCompare?: number;
   /**
    * The version that a get or an increment in a transaction found, or null if the key is absent.

@@ -9,7 +9,6 @@ import { NOT_HERE } from './state.js';
 import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-limits.js';
 
 export const DELETE_UNCHANGED_SPEC: CommandSpec<DeleteUnchanged> = {
-  feature: () => 'delete-unchanged',
   isLong: false,
   addsData: () => false,
   keys: ({ keys }) => keys,

@@ -2,7 +2,7 @@
 // revision is always outdated by the time that the write reaches the leader.
 //
 // The condition therefore also carries the filter, and the leader applies the filter to the value that the write
-// replaces. A leader of an earlier release ignores the filter and compares only the revision, which is stricter.
+// replaces.
 
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';

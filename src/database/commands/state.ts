@@ -92,18 +92,10 @@ export interface RangeRows {
 
 /** Applies the rules of the etcd keyspace to Cairn's own commands (etcd/native-writes.ts). */
 export interface EtcdUpkeep {
-  /** Returns the rejection of a two-phase commit that cannot use etcd keys, or null if these are ordinary keys. */
-  twoPhaseProblem(keys: readonly Key[]): CairnError | NeedsFetch | null;
   /** As `etcdKindOf`, but null for every key until the keyspace is enabled. */
   kindOf(key: Key): 'key' | 'reserved' | null;
   /** Writes the change, or has the evaluation repeated or rejected. Returns false for a key outside the keyspace. */
   change(rows: RowWriter, key: Key, value: ValueToStore | null, expiresAt: Revision, revision: Revision): boolean;
-}
-
-export interface IndexRowsSize {
-  readonly rowCount: number;
-  /** The size of the rows in a log entry. */
-  readonly bytes: number;
 }
 
 /**
@@ -129,10 +121,10 @@ export interface IndexUpkeep {
   /** Makes further changes of this evaluation ignore the indexes that were created after `epoch`. */
   leaveOutAfter(epoch: number): void;
   /**
-   * The most that `change` writes at `revision` or later, if the key is not written meanwhile. Null
+   * The most bytes that `change` writes at `revision` or later, if the key is not written meanwhile. Null
    * means that no index covers the key.
    */
-  worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null;
+  worstChangeBytes(key: Key, value: ValueToStore | null, revision: Revision): number | null;
   /**
    * Writes the rows of the key's stored value in one index. If they would grow an entry that has
    * rows beyond `maxBytes`, or if the evaluation has parsed enough, it writes nothing and returns false.

@@ -17,12 +17,6 @@ import { firstProblem } from './write-limits.js';
 const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN_SPEC: CommandSpec<Txn> = {
-  feature(txn) {
-    if (comparedRanges(txn).length > 0) return 'range-compares';
-    return txn.success.some(isExpiringIncrement) || txn.failure.some(isExpiringIncrement)
-      ? 'expiring-increments'
-      : undefined;
-  },
   isLong: true,
   addsData: ({ success, failure }) => [...success, ...failure].some(({ kind }) => kind !== 'delete' && kind !== 'get'),
   keys: keysOf,
@@ -121,10 +115,6 @@ export function isWithin({ compares, success, failure }: Txn, partition: number)
 /** Whether the command is a transaction with keys outside of this partition. */
 export function isAcrossPartitions(command: Command, partition: number): boolean {
   return command.kind === 'txn' && !isWithin(command, partition);
-}
-
-function isExpiringIncrement(operation: TxnOperation): boolean {
-  return operation.kind === 'increment' && operation.ttlSeconds !== undefined;
 }
 
 export function isGet({ kind }: TxnOperation): boolean {

@@ -19,7 +19,7 @@ import type { Cursor } from '../../storage/lsm/cursor.js';
 import { INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
 import { readyFrom } from '../index-catalog/index-progress.js';
 import type { Evaluation } from '../writes/step.js';
-import { sizeOf, StoredRows } from '../writes/stored-rows.js';
+import { entryBytesOf, StoredRows } from '../writes/stored-rows.js';
 import { IndexStep, MAX_STEP_BYTES, type StepOwner } from './index-steps.js';
 
 interface ListedValue {
@@ -66,7 +66,7 @@ export class MirrorPage {
     const rows = new Set<Key>();
     for (let i = 0; i < all.count; i++)
       rows.add(systemKey(copyBytes(all.bytes, all.start(i), all.end(i) - all.start(i))));
-    const { bytes } = sizeOf(all, key);
+    const bytes = entryBytesOf(all, key);
     this.#bytes += bytes;
     this.values.push({ key: key.bytes, revision, expiresAt, bytes, rows });
   }

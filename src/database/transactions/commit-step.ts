@@ -2,7 +2,6 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
@@ -45,7 +44,6 @@ export interface CommitStepOptions {
   readonly maxWaitMs: number;
   readonly locks: Pick<LeaderLocks, 'keylessIntents'>;
   readonly host: Pick<GroupHost, 'latestTrusted'>;
-  readonly features: Features;
   readonly idempotency: Idempotency;
   /** The whole transaction. */
   readonly txn: Txn;
@@ -132,9 +130,7 @@ export class CommitStep extends Step {
   }
 
   #evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
-    const { live, primary, others, knownFailure, features } = this.#options;
-    const forbidden = features.has('etcd-two-phase') ? null : state.etcd?.twoPhaseProblem(this.keys);
-    if (forbidden) return forbidden;
+    const { live, primary, others, knownFailure } = this.#options;
     if (!isInMemory(primary.txn, state)) return 'needs-fetch';
     const effort = new Effort();
     const view = TxnView.over(state, limits, effort);

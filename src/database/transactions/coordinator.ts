@@ -135,12 +135,12 @@ export class Coordinator {
     const bytes = heldBytes(txn);
     const refusal = this.#admit(bytes);
     if (refusal !== null) return refusal;
-    const { clock, features, host, requestTimeoutMs } = this.#options;
+    const { clock, host, requestTimeoutMs } = this.#options;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
-    const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
+    const counted = keysOf(txn);
     const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
-    const hasRivals = contendedRanges(txn).length > 0 && features.has('range-rivals');
+    const hasRivals = contendedRanges(txn).length > 0;
     const preferred = hasRivals ? rivalsPartition(host.groups.length) : busiest;
     const primary = this.#requiredPrimary(txn) ?? preferred;
     const running =
@@ -237,12 +237,10 @@ export class Coordinator {
 
   /**
    * The partition of the transaction's etcd keys, or null. A range may have such keys, and etcd's writes would not wait
-   * for its lock. Only that partition's leader knows whether the keyspace is
-   * enabled, and whether an earlier request has committed, so it also checks the feature `etcd-two-phase`.
+   * for its lock.
    */
   #requiredPrimary(txn: Txn): number | null {
-    const { features, host } = this.#options;
-    if (!features.has('etcd')) return null;
+    const { host } = this.#options;
     if (comparedRanges(txn).some(reachesEtcdKeys)) return etcdPartition(host.groups.length);
     return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? null;
   }
@@ -285,10 +283,10 @@ export class Coordinator {
    * rivals' partition sees all ranges, so it passes such a transaction on to that key, and holds back its rivals.
    */
   #runOrPassOn(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
-    const { clock, features } = this.#options;
+    const { clock } = this.#options;
     const ranges = this.#rivalRanges(group, txn);
     const run = (): Promise<Outcome> => this.#run(group, txn, deadlineMs, isHandedOver);
-    const mayPassOn = ranges.length > 0 && features.has('range-rivals') && this.#requiredPrimary(txn) === null;
+    const mayPassOn = ranges.length > 0 && this.#requiredPrimary(txn) === null;
     if (!mayPassOn) return run();
     const nowMs = clock.monotonicMs();
     if (this.queue.hasRivalFor(ranges) || this.#knownChanges.failedCompare(txn) !== -1) this.#lastRivalMs = nowMs;
@@ -514,8 +512,8 @@ export class Coordinator {
     const { group, txn } = run;
     if (!(reason instanceof CairnError)) return recordedOutcome(txn, reason) ?? answerOfAnother();
     run.contended = part;
-    // Only a node of release 0.1.1 refuses a request that may be repeated without an intent. In
-    // its cluster nothing is handed over, so this partition alone can have the record.
+    // A participant's writer may reject the step before it is evaluated, for example if the values are too large to
+    // fetch. An earlier request may have committed here nevertheless.
     const { retry } = txn;
     return mayBeRepeated(retry) && isVerdict(reason.code) ? this.#answerOf(group, txn, retry!, reason) : reason;
   }
@@ -530,23 +528,11 @@ export class Coordinator {
     live: LiveAttempt,
     others: readonly PreparedTxnPart[],
   ): Promise<Outcome> {
-    const { writer, clock, host, features, locks, participants } = this.#options;
+    const { writer, clock, host, locks, participants } = this.#options;
     const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
     const { cleanupQueue } = participants;
     const { idempotency } = writer;
-    const options = {
-      txn,
-      live,
-      primary,
-      others,
-      knownFailure,
-      maxWaitMs,
-      locks,
-      host,
-      features,
-      cleanupQueue,
-      idempotency,
-    };
+    const options = { txn, live, primary, others, knownFailure, maxWaitMs, locks, host, cleanupQueue, idempotency };
     return writer.execute(group.partition, new CommitStep(options));
   }
 }

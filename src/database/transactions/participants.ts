@@ -160,7 +160,7 @@ export class Participants {
     timeoutMs: number,
   ): Promise<Vote> {
     return new Promise((resolve, reject) => {
-      const { host, records, locks, writer, features } = this.#options;
+      const { host, records, locks, writer } = this.#options;
       const group = this.#groupOf(partition);
       const maxWaitMs = Math.max(0, timeoutMs * TIMEOUT_SHARE);
       const { idempotency } = writer;
@@ -173,7 +173,6 @@ export class Participants {
         retry,
         mayQueue,
         allowance,
-        features,
         maxWaitMs,
         idempotency,
         records,

@@ -6,7 +6,6 @@ import { failpoint } from '../../base/failpoints.js';
 import { partitionLimitFactor } from '../../base/placement.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
 import type { Group } from '../../replication/groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
@@ -14,8 +13,8 @@ import { isNever, type Outcome, type Retry, type Txn } from '../commands/command
 import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
 import { keysOf, writtenKeysOf } from '../commands/txn.js';
 import { expiryOf, type Content, type OperationResult } from '../commands/content.js';
-import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
-import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
+import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
+import type { NeedsFetch, State } from '../commands/state.js';
 import { BY_KEY_BYTES, type Key } from '../commands/key.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
@@ -82,7 +81,6 @@ export interface PrepareStepOptions {
   /** The attempt has no other intent, so it may wait for older transactions too. */
   readonly mayQueue: boolean;
   readonly allowance: Allowance;
-  readonly features: Features;
   readonly maxWaitMs: number;
   readonly idempotency: Pick<Idempotency, 'recordOf'>;
   readonly records: OpenRecords;
@@ -154,7 +152,7 @@ export class PrepareStep extends Step {
 
   /** Throws if neither branch can be carried out, or if the part needs another allowance. */
   #prepare({ state, limits, revision, rows }: Evaluation): PreparedPart {
-    const { txn, group, partitionCount, attempt, age, allowance, features } = this.#options;
+    const { txn, group, partitionCount, attempt, age, allowance } = this.#options;
     const maxBytes = maxPartReadBytes(partitionCount, txn.success.length > 0 && txn.failure.length > 0);
     const effort = (): Effort => (allowance === 'full' ? new Effort() : new Effort(maxBytes, maxBytes));
     const compared = TxnView.over(state, limits);
@@ -187,10 +185,8 @@ export class PrepareStep extends Step {
     // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
     const own = ROW_OVERHEAD_BYTES + key.bytes.length;
     const needed = own + Math.max(record.length, ...sizes.map(({ bytes }) => bytes));
-    // Until the cluster can split, a leader of release 0.4.0 may have to resolve the intent, and it limits index rows.
-    const limitedRows = features.has('splits') ? 0 : Math.max(...sizes.map(({ rowCount }) => rowCount));
-    const problem = entryProblem(needed, limitedRows, limits.maxEntryBytes);
-    if (problem !== null) throw allowance === 'full' ? EXCEEDS_ALLOWANCE : problem;
+    if (needed > limits.maxEntryBytes)
+      throw allowance === 'full' ? EXCEEDS_ALLOWANCE : tooLarge(needed, limits.maxEntryBytes);
     // A row that can't be decoded would crash every replica.
     decodeIntent(record, 1);
     rows.put(TRANSACTIONS, key, record, 0, '');
@@ -252,14 +248,13 @@ function resolvedSize(
   changes: readonly Change[],
   { indexes }: State,
   revision: Revision,
-): IndexRowsSize & { readonly isIndexed: boolean } {
-  const size = { rowCount: 0, bytes: changesBytes(changes), isIndexed: false };
+): { readonly bytes: number; readonly isIndexed: boolean } {
+  const size = { bytes: changesBytes(changes), isIndexed: false };
   for (const { key, content } of changes) {
-    const worst = indexes.worstChange(key, content, revision);
+    const worst = indexes.worstChangeBytes(key, content, revision);
     if (worst === null) continue;
     size.isIndexed = true;
-    size.rowCount += worst.rowCount;
-    size.bytes += worst.bytes;
+    size.bytes += worst;
   }
   return size;
 }

@@ -132,7 +132,6 @@ export const PREPARE: Rpc<PrepareRequest, Vote> = {
   },
 };
 
-/** From cluster version 7 on. */
 export const COORDINATE: Rpc<CoordinateRequest, TxnAnswerFields> = {
   number: peerWire.Rpc.COORDINATE,
   request: {

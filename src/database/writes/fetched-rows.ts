@@ -11,11 +11,10 @@ import type { Revision } from '../../base/times.js';
 import { IndexRows, type Index } from '../commands/index-rows.js';
 import type { IndexSet } from '../commands/index-set.js';
 import { keyName, type Key } from '../commands/key.js';
-import type { IndexRowsSize } from '../commands/state.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { TrackedRead } from '../../replication/groups/tracked-reads.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { sizeOf, StoredRows } from './stored-rows.js';
+import { entryBytesOf, StoredRows } from './stored-rows.js';
 
 /** This many values of one write are read at a time. */
 const CONCURRENT_READS = 32;
@@ -39,7 +38,7 @@ const after = new IndexRows();
 export class FetchedValue {
   readonly wanted: MissingValue;
   readonly read: TrackedRead;
-  readonly size: IndexRowsSize;
+  readonly entryBytes: number;
   readonly expiresAt: Revision;
   /** The rows that the successor lacks. */
   readonly gone: IndexRows;
@@ -53,7 +52,7 @@ export class FetchedValue {
     const { rows } = before;
     this.wanted = wanted;
     this.read = read;
-    this.size = sizeOf(rows, key);
+    this.entryBytes = entryBytesOf(rows, key);
     this.expiresAt = before.expiresAt;
     after.clear();
     if (successor === 'size-only') rows.clear();
@@ -102,7 +101,11 @@ export class FetchedRows {
   }
 
   /** Reads the values in their order, until their rows are too many for one write. `reads[i]` tracks `missing[i]`. */
-  async fetch(missing: readonly MissingValue[], reads: readonly TrackedRead[], max: IndexRowsSize): Promise<void> {
+  async fetch(
+    missing: readonly MissingValue[],
+    reads: readonly TrackedRead[],
+    max: { readonly rowCount: number; readonly bytes: number },
+  ): Promise<void> {
     const engine = this.#engine;
     let next = 0;
     let rowCount = 0;

@@ -8,18 +8,17 @@ import type { Revision } from '../../base/times.js';
 import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
 import { IndexSet } from '../commands/index-set.js';
 import type { Key } from '../commands/key.js';
-import type { IndexRowsSize, IndexUpkeep, ValueToStore } from '../commands/state.js';
+import type { IndexUpkeep, ValueToStore } from '../commands/state.js';
 import { MAX_INDEX_ROWS } from '../commands/write-limits.js';
 import { ABSENT, BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { FetchedRows, FetchedValue, MissingValue } from './fetched-rows.js';
-import { hasExpired, sizeOf, StoredRows } from './stored-rows.js';
+import { hasExpired, entryBytesOf, StoredRows } from './stored-rows.js';
 
 /** It is above every id, and still a small integer for V8. */
 const ANY_EPOCH = 2 ** 30 - 1;
-const NO_SIZE: IndexRowsSize = { rowCount: 0, bytes: 0 };
 /** Up to this size a copy of a value costs less than a new DataView of it. */
 const COPIED_VALUE_BYTES = 2048;
 
@@ -117,12 +116,11 @@ export class IndexChanges implements IndexUpkeep {
     this.#epoch = epoch;
   }
 
-  worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null {
+  worstChangeBytes(key: Key, value: ValueToStore | null, revision: Revision): number | null {
     const indexes = this.#set.covering(key.bytes);
     if (indexes.length === 0) return null;
-    const after = sizeOf(this.#newRows(indexes, key, jsonOf(value)), key);
-    const before = this.#storedSize(indexes, key, revision);
-    return { rowCount: before.rowCount + after.rowCount, bytes: before.bytes + after.bytes };
+    const after = entryBytesOf(this.#newRows(indexes, key, jsonOf(value)), key);
+    return after + this.#storedBytes(indexes, key, revision);
   }
 
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean {
@@ -130,7 +128,7 @@ export class IndexChanges implements IndexUpkeep {
     this.#after.clear();
     if (!this.#readFromMemory([index], key, revision, 'build')) this.#readFetched([index], key, revision, null);
     const { rows: stored, expiresAt } = this.#before;
-    if (rows.count > 0 && rows.length + sizeOf(stored, key).bytes > maxBytes) return false;
+    if (rows.count > 0 && rows.length + entryBytesOf(stored, key) > maxBytes) return false;
     for (let row = 0; row < stored.count; row++) this.#put(rows, stored, row, key, expiresAt, 0);
     return true;
   }
@@ -182,10 +180,10 @@ export class IndexChanges implements IndexUpkeep {
     return fetched !== null;
   }
 
-  #storedSize(indexes: readonly Index[], key: Key, revision: Revision): IndexRowsSize {
-    if (this.#readFromMemory(indexes, key, revision, 'write')) return sizeOf(this.#before.rows, key);
+  #storedBytes(indexes: readonly Index[], key: Key, revision: Revision): number {
+    if (this.#readFromMemory(indexes, key, revision, 'write')) return entryBytesOf(this.#before.rows, key);
     const fetched = this.#fromDisk(indexes, key, revision, 'size-only');
-    return fetched === null || hasExpired(fetched.expiresAt, revision) ? NO_SIZE : fetched.size;
+    return fetched === null || hasExpired(fetched.expiresAt, revision) ? 0 : fetched.entryBytes;
   }
 
   /** Returns false if the value is on disk. */

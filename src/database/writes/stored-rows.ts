@@ -1,7 +1,6 @@
 import type { Revision } from '../../base/times.js';
 import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
 import type { Key } from '../commands/key.js';
-import type { IndexRowsSize } from '../commands/state.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { FLAG_CONTENT_TYPE, FLAG_TOMBSTONE, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
 
@@ -38,10 +37,7 @@ export function hasExpired(expiresAt: Revision, revision: Revision): boolean {
 }
 
 /** The most that these rows take in an entry. */
-export function sizeOf(rows: IndexRows, key: Key): IndexRowsSize {
+export function entryBytesOf(rows: IndexRows, key: Key): number {
   const { count } = rows;
-  return {
-    rowCount: count,
-    bytes: rows.start(count) + count * (ROW_OVERHEAD_BYTES + indexRowPayload(key.bytes).length),
-  };
+  return rows.start(count) + count * (ROW_OVERHEAD_BYTES + indexRowPayload(key.bytes).length);
 }

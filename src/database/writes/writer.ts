@@ -119,9 +119,9 @@ export class Writer {
   readonly #maxFetchedBytes: number;
 
   constructor(options: WriterOptions) {
-    const { host, engine, clock, features, locks, memory, validator, queuePool, seals } = options;
+    const { host, engine, clock, locks, memory, validator, queuePool, seals } = options;
     const { foundingPartitions, maxValueBytes, maxEntryBytes } = options;
-    this.idempotency = new Idempotency({ partitionCount: host.groups.length, foundingPartitions }, features);
+    this.idempotency = new Idempotency({ partitionCount: host.groups.length, foundingPartitions });
     this.limits = { maxValueBytes, maxEntryBytes };
     this.#host = host;
     this.#engine = engine;
@@ -224,10 +224,6 @@ export class Writer {
     const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
     const rejection = this.#seals.refusal(group, work, state) ?? this.#validator.refusal(group, state);
     if (rejection !== null) return rejection;
-    // A coordinator of release 0.5.0 may ask for an intent on etcd keys (rule etcd-changes-are-entries).
-    const mayLockEtcdKeys = state.etcd !== null && work.kind === 'step' && work.locksKeys;
-    const forbidden = mayLockEtcdKeys ? state.etcd!.twoPhaseProblem(work.keys) : null;
-    if (forbidden !== null) return forbidden;
     const rows = this.#host.proposing.rowsOf(group);
     state.indexes.limit(maxIndexRowsOf(work), this.limits.maxEntryBytes);
     let outcome = this.#evaluate(group, work, revision, rows);

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deletionOf, put, putOf, putOperation, write, written } from '../../../sim/writing.js';
 import { etcdPartition } from '../../../src/base/etcd-keys.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import type { Txn, TxnOperation } from '../../../src/database/commands/command.js';
 import { LiveAttempt } from '../../../src/database/transactions/attempt.js';
 import { txnPartsOf } from '../../../src/database/commands/txn-parts.js';
@@ -17,7 +16,7 @@ const txnOf = (...success: TxnOperation[]): Txn => ({ kind: 'txn', compares: [],
 const send = async ({ node }: KvWorld, txn: Txn) => written(await write(node.service, txn));
 const farKey = (world: KvWorld): string => world.keysOf(OTHER_PARTITION, 1)[0]!;
 
-/** Asks for an intent on an etcd key, as a coordinator of release 0.5.0 does. */
+/** Writes an intent on an etcd key, as data from below cluster version 17 may have it. */
 function prepareEtcdKey(world: KvWorld) {
   const attempt = { primary: OTHER_PARTITION, term: 1, number: 1000 };
   const live = new LiveAttempt(attempt, { ...attempt, timestamp: 1 });
@@ -83,33 +82,9 @@ test('if the keyspace rejects a change, the other partitions stay unchanged and 
     assert.equal((await put(world.node.service, far, '1')).code, 'ok');
   }));
 
-test('an enabled keyspace accepts no intent', () =>
-  KvWorld.play(1, async (world) => {
-    await world.enable();
-    await assert.rejects(prepareEtcdKey(world), { code: 'invalid_request' });
-  }));
-
 test('the keyspace is enabled only after an intent on its keys is resolved', () =>
   KvWorld.play(1, async (world) => {
     await prepareEtcdKey(world);
     await world.enable();
     assert.equal(world.node.transactions.records.intentCount, 0);
   }));
-
-test('while one node runs release 0.5.0, an enabled keyspace rejects the transaction and names the upgrade', async (t) => {
-  const world = new KvWorld(1, { nodes: 3, groups: PARTITIONS });
-  t.after(() => world.cluster.stopAll());
-  world.host('n3').highestVersion = FEATURE_VERSIONS['etcd-two-phase'] - 1;
-  await world.start();
-  world.via = world.host('n1');
-  await world.until('the cluster has its version', () => world.node.version.has('etcd'));
-  const far = farKey(world);
-  const earlier = withRetry(txnOf(set(far, '1'), deletionOf(PARTITIONS, '{etcd}a')), 'earlier');
-  const { revision } = await world.run(send(world, earlier));
-  await world.run(world.enable());
-  const { code, error } = await world.run(send(world, txnOf(set(far), set('{etcd}a'))));
-  assert.equal(code, 'invalid_request');
-  assert.match(error!.message, /cairn cluster upgrade/);
-  assert.equal(await world.run(world.get(world.via, far)), 1);
-  assert.equal((await world.run(send(world, earlier))).revision, revision);
-});

@@ -2,7 +2,6 @@ import { REVISION_EPOCH_MS, revisionAtMs } from '../../../src/base/times.js';
 import { assert } from '../../../src/base/assert.js';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { StoredVersion, VersionView } from '../../../src/encoding/codec/versions.js';
 import type { NodeStatus, Readiness, Service } from '../../../src/database/service/service.js';
 import type {
@@ -77,7 +76,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'query' | 'openWatch
   nowMs = REVISION_EPOCH_MS + 1;
   readonly #histories = new Map<string, History>();
   readonly #systemRows = new Map<string, Version>();
-  readonly #retries = new Idempotency({ partitionCount: PARTITIONS }, featuresOf(HIGHEST_VERSION));
+  readonly #retries = new Idempotency({ partitionCount: PARTITIONS });
   readonly #rows = new RowWriter();
   readonly #reader = new RowReader();
   #revision = 4096;

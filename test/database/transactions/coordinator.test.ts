@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
+import { readsTooMuch } from '../../../src/database/commands/effort.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.js';
 import type { Participants } from '../../../src/database/transactions/participants.js';
@@ -36,7 +37,6 @@ function coordinator(
     clock: { monotonicMs, setTimer },
     memory: new MemoryBudget(1 << 20, new ManualClock()),
     queuePool: new QueuePool(16 << 20),
-    features: { has: () => false },
     random: { uint32: () => 1 },
     requestTimeoutMs,
   } as unknown as CoordinatorOptions);
@@ -48,6 +48,13 @@ test('a committed transaction that comes again is answered as before, also while
   const txn = withRetry(txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } }), 'k1');
   const outcome = await new Promise<Outcome>((done) => assert.equal(locked.begin(GROUP, txn, done), null));
   assert.deepEqual(outcome, before);
+});
+
+test('a committed transaction that comes again is answered as before, also if a partition rejects it unevaluated', async () => {
+  const before = { revision: 7, succeeded: true, results: [] };
+  const rejecting = coordinator(() => Promise.reject(readsTooMuch(1)), before);
+  const txn = withRetry(txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } }), 'k1');
+  assert.deepEqual(await new Promise<Outcome>((done) => rejecting.begin(GROUP, txn, done)), before);
 });
 
 test('transactions that wait for a partition take a bounded amount of memory', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { after, afterEach, test } from 'node:test';
+import { after, afterEach, test, type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
-import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.js';
+import { BusyKeys } from '../../../src/database/transactions/busy-keys.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { HotKeys } from '../../../sim/cluster/hot-keys.js';
 import { Reached } from '../../../sim/cluster/reached.js';
@@ -23,7 +23,6 @@ const HEATING = 20;
 /** After this time it is far from busy. */
 const COOL_MS = 1_800;
 const KEYS_OF_TEST = 60;
-const WITHOUT_HAND_OVER = FEATURE_VERSIONS['busiest-key-decides'] - 1;
 
 class HotWorld extends TxnWorld {
   hot = '';
@@ -32,11 +31,10 @@ class HotWorld extends TxnWorld {
   readonly #before = { attempts: 0, handovers: 0 };
 
   /** Returns a cluster with unused keys. Tests share those of three nodes, whose start costs most. */
-  static async begun(nodes: 1 | 3, version: number = HIGHEST_VERSION): Promise<HotWorld> {
-    let world = worlds.find((each) => nodes > 1 && each.nodes[1]?.highestVersion === version);
+  static async begun(nodes: 1 | 3): Promise<HotWorld> {
+    let world = worlds.find((each) => nodes > 1 && each.nodes.length > 1);
     if (world === undefined) {
       worlds.push((world = new HotWorld(1, nodes)));
-      for (const host of world.nodes) host.highestVersion = version;
       await world.start();
       // By then the partitions have their preferred leaders.
       if (nodes > 1) await world.scheduler.runFor(2_000);
@@ -88,6 +86,12 @@ function adding(...keys: readonly string[]): Txn {
     return { kind: 'increment', key: hashKey(Buffer.from(key), PARTITIONS), path: '', by: 1 } as const;
   });
   return { kind: 'txn', compares: [], success, failure: [] };
+}
+
+/** Each transaction is coordinated by the partition that it is routed to. */
+function withoutBusyKeys(t: TestContext): void {
+  t.mock.method(BusyKeys.prototype, 'began', () => null);
+  t.mock.method(BusyKeys.prototype, 'ended', () => undefined);
 }
 
 function byKey(txn: Txn, i: number): Txn {
@@ -206,16 +210,18 @@ test('Rule decided-once: the checker finds participants that do not look for the
   await assert.rejects(checkBursts(), { rule: 'decided-once' });
 });
 
-test('below cluster version 7 nothing is handed over, and transactions queue for their key in one attempt', async () => {
-  const world = await HotWorld.begun(3, WITHOUT_HAND_OVER);
+test('transactions that are not handed over queue for their key in one attempt', async (t) => {
+  withoutBusyKeys(t);
+  const world = await HotWorld.begun(3);
   (await world.burst(world.cold.slice(0, 6), byKey)).forEach(answered);
   assert.deepEqual([world.sum('attempts'), world.sum('handovers')], [6, 0]);
   assert.equal(await world.run(world.get(world.nodes[0]!, world.hot)), 6);
 });
 
-test('Rule no-lock-stays: only an attempt without other intents queues behind older ones', async () => {
+test('Rule no-lock-stays: only an attempt without other intents queues behind older ones', async (t) => {
+  withoutBusyKeys(t);
   const longestWaitMs = async (): Promise<number> => {
-    const world = await HotWorld.begun(3, WITHOUT_HAND_OVER);
+    const world = await HotWorld.begun(3);
     const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition);
     const [first, second] = world.nodes
       .map((host) => {

@@ -8,7 +8,6 @@ import { Prng } from '../../../sim/prng.js';
 import { write } from '../../../sim/writing.js';
 import { prefixRange } from '../../../src/base/key-ranges.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
 import { txnFields } from '../../../src/database/commands/txn-codec.js';
@@ -24,9 +23,8 @@ const OTHER = (RIVALS + 1) % PARTITIONS;
 afterEach(() => plantMutations([]));
 
 class RivalWorld extends TxnWorld {
-  static async begun(version = HIGHEST_VERSION): Promise<RivalWorld> {
+  static async begun(): Promise<RivalWorld> {
     const world = new RivalWorld(1);
-    for (const host of world.nodes) host.highestVersion = version;
     await world.start();
     await world.scheduler.runFor(2_000);
     return world;
@@ -50,7 +48,7 @@ class RivalWorld extends TxnWorld {
     return answered(await this.run(write(this.service, txn)));
   }
 
-  /** Has the partition coordinate the transaction, as it does for a hot key, or below cluster version 20. */
+  /** Has the partition coordinate the transaction, as it does for a hot key. */
   coordinateAt(partition: number, txn: Txn): Promise<{ revision?: number | null }> {
     const { coordinator } = this.cluster.leaderOf(partition)!.running!.node.transactions;
     return coordinator.takeOver({ partition, txn: txnFields(txn), retry: txn.retry }, 5_000);
@@ -142,16 +140,6 @@ test('a rival that has lost names an earlier comparison of a key that is false t
   const txn = { ...booking, compares: [...txnOf({ if: { [key]: 0 } }).compares, ...booking.compares] };
   await world.commit(txn);
   assert.equal((await world.commit(txn)).failedCompare, 0);
-  await world.end();
-});
-
-test('below cluster version 20 no rival is handed over, because an older node would not look for a twin', async () => {
-  const world = await RivalWorld.begun(19);
-  await world.commit(await world.afterReading('k', { put: { [world.keysOf(OTHER, 1)[0]!]: 1 } }));
-  assert.deepEqual(
-    world.nodes.map(({ running }) => running!.node.transactions.coordinator.handovers),
-    [0, 0, 0],
-  );
   await world.end();
 });
 

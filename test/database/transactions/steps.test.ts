@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
-import { FEATURE_VERSIONS, featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import { LiveAttempt, type Committed, type Attempt } from '../../../src/database/transactions/attempt.js';
 import type { Group } from '../../../src/replication/groups/group.js';
@@ -38,7 +37,6 @@ const UNNAMED = {
   retry: undefined,
   mayQueue: false,
   allowance: 'first-share' as const,
-  features: featuresOf(HIGHEST_VERSION),
   maxWaitMs: 0,
   idempotency: { recordOf: () => null },
 };
@@ -86,7 +84,7 @@ function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; re
   const host = { latestTrusted: 10_000 };
   const given = {
     txn: TXN,
-    idempotency: new Idempotency({ partitionCount: 8 }, featuresOf(HIGHEST_VERSION)),
+    idempotency: new Idempotency({ partitionCount: 8 }),
     maxWaitMs: 0,
     host,
   };
@@ -94,7 +92,6 @@ function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; re
     live,
     step: new CommitStep({
       ...given,
-      features: featuresOf(HIGHEST_VERSION),
       live,
       primary: primary!,
       others,
@@ -205,18 +202,6 @@ test('what a transaction stores for a time does not expire early if the clock ca
   };
   assert.equal(endOf(0), 200 + 1000 * REVISIONS_PER_MS);
   assert.equal(endOf(5_000_000), 100 + 5_000_000 + 1000 * REVISIONS_PER_MS);
-});
-
-test('an intent may change more than 20,000 index rows only if no leader of release 0.4.0 can resolve it', () => {
-  const indexes = Object.assign(Object.create(EMPTY.indexes) as State['indexes'], {
-    worstChange: () => ({ rowCount: 20_001, bytes: 0 }),
-  });
-  const part = { group: leading(TERM), attempt: ATTEMPT, age: AGE, txn: txnOf({ put: { a: 1 } }), ...UNNAMED };
-  const isRefusedAt = (version: number): boolean => {
-    const step = new PrepareStep({ ...part, features: featuresOf(version), records: {} as OpenRecords, locks });
-    return step.evaluate(at(100, { ...EMPTY, indexes }, new Entry().writer)) instanceof CairnError;
-  };
-  assert.deepEqual([FEATURE_VERSIONS.splits - 1, FEATURE_VERSIONS.splits].map(isRefusedAt), [true, false]);
 });
 
 test('an intent is refused if the entry that resolves it would not fit', () => {

@@ -5,7 +5,6 @@
 import { invalidRequest, type CairnError } from '../../../base/errors.js';
 import { etcdKindOf } from '../../../base/etcd-keys.js';
 import type { Revision } from '../../../base/times.js';
-import { featureMissing } from '../../../base/versions.js';
 import type { RowWriter } from '../../../replication/groups/rows.js';
 import { NO_ETCD_FIELDS, recordEtcdFields } from '../../../storage/lsm/record.js';
 import type { Key } from '../key.js';
@@ -16,7 +15,6 @@ import { importOf, isEnabledBy, NO_LEASE, STATE_KEY } from './layout.js';
 
 const RESERVED = '"{etcd}", "state{etcd}" and the keys under "leases{etcd}" belong to the etcd API, and are read-only';
 const NO_EXPIRY = 'a key under "{etcd}" cannot have a ttl or an expiry time; attach it to a lease through the etcd API';
-const ACROSS_PARTITIONS = 'a transaction with both etcd keys and keys of other partitions';
 
 /** Serves one evaluation after the other. */
 export class NativeWrites implements EtcdUpkeep {
@@ -50,12 +48,6 @@ export class NativeWrites implements EtcdUpkeep {
     else if (importOf(this.#state.read(STATE_KEY)!) !== null) this.problem ??= etcdError('importing');
     else this.#write(rows, key, value, revision);
     return true;
-  }
-
-  twoPhaseProblem(keys: readonly Key[]): CairnError | NeedsFetch | null {
-    if (keys.every((key) => this.kindOf(key) === null)) return this.problem;
-    // All releases reject the transaction with the same code.
-    return invalidRequest(featureMissing('etcd-two-phase', ACROSS_PARTITIONS).message);
   }
 
   #write(rows: RowWriter, key: Key, value: ValueToStore | null, revision: Revision): void {

@@ -36,7 +36,6 @@ import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
 export const MAX_ETCD_REQUEST_BYTES = 1.5 * 2 ** 20;
 
 export const ETCD_SPEC: CommandSpec<EtcdCommand> = {
-  feature: () => 'etcd',
   isLong: false,
   addsData: ({ write }) =>
     !write.revoke && !write.compact && (!write.txn || accessesOf(write.txn).some(({ kind }) => kind === 'put')),

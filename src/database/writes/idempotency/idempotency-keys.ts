@@ -3,7 +3,6 @@ import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { PartitionLayout } from '../../../base/placement.js';
-import type { Features } from '../../../base/versions.js';
 import { crc32c } from '../../../encoding/codec/crc32c.js';
 import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.js';
 import { recordPayloadStart } from '../../../storage/lsm/record.js';
@@ -127,14 +126,12 @@ export function keyReused(): CairnError {
  */
 export class IdempotencyKeys {
   readonly #layout: PartitionLayout;
-  readonly #features: Features;
   readonly #records = new DailyCounts(RECORD_COUNTS);
   readonly #reservations = new DailyCounts(RESERVATION_COUNTS);
   /** The keys are cached, because versions that were read from disk are looked up by identity. */
   readonly #ownReservationKeys = new WeakMap<KeyedCall, Key>();
 
-  constructor(layout: PartitionLayout, features: Features) {
-    this.#features = features;
+  constructor(layout: PartitionLayout) {
     this.#layout = layout;
   }
 
@@ -159,8 +156,7 @@ export class IdempotencyKeys {
     outcome: Outcome,
     { group, state, limits, revision, rows }: Evaluation,
   ): CairnError | NeedsFetch | null {
-    // Without the feature, a reservation is stored and counted as any record.
-    const isClaim = retry.isReservation === true && this.#features.has('write-claims');
+    const isClaim = retry.isReservation === true;
     const counted = isClaim ? this.#reservations : this.#records;
     const counts = counted.of(group, revision, state);
     if (counts === null) return 'needs-fetch';
@@ -201,7 +197,7 @@ export class IdempotencyKeys {
 
   /** Returns null unless the entry of the command has to reserve the key. */
   #ownReservationKey(command: Command, retry: KeyedCall): Key | null {
-    if (!this.#features.has('write-claims') || !bringsOwnReservation(command, retry, this.#layout)) return null;
+    if (!bringsOwnReservation(command, retry, this.#layout)) return null;
     let key = this.#ownReservationKeys.get(retry);
     if (key === undefined) this.#ownReservationKeys.set(retry, (key = reservationKeyOf(retry.rowKey.bytes)));
     return key;

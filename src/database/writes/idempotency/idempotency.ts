@@ -8,7 +8,6 @@
 
 import { CairnError } from '../../../base/errors.js';
 import type { PartitionLayout } from '../../../base/placement.js';
-import type { Features } from '../../../base/versions.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { hasSeveralPlacements, splitPermission } from '../../commands/batch-split.js';
 import { specOf } from '../../commands/command-table.js';
@@ -27,11 +26,10 @@ const RECORD_BYTES = 128;
 
 export class Idempotency {
   readonly #keys: IdempotencyKeys;
-  readonly #sessions: Sessions;
+  readonly #sessions = new Sessions();
 
-  constructor(layout: PartitionLayout, features: Features) {
-    this.#keys = new IdempotencyKeys(layout, features);
-    this.#sessions = new Sessions(features);
+  constructor(layout: PartitionLayout) {
+    this.#keys = new IdempotencyKeys(layout);
   }
 
   /** Returns the recorded answer, or evaluates the command and records its answer. */

@@ -32,7 +32,7 @@ const REQUEST: Codec<Reservation> = {
  */
 export const CLAIM: Rpc<Reservation, null> = { number: peerWire.Rpc.CLAIM, request: REQUEST, response: NOTHING };
 
-/** Reserves the key for a write of one key, from cluster version 6 on. */
+/** Reserves the key for a write of one key. */
 export const WRITE_CLAIM: Rpc<Reservation, null> = { ...CLAIM, number: peerWire.Rpc.WRITE_CLAIM };
 
 /** Fails with `idempotency_key_reused` unless the partition has the record of this very request. */

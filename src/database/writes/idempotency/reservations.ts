@@ -22,8 +22,7 @@ import { reservationPartitionOf } from './row-placement.js';
 const ATTEMPT_MS = 1000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
 
-export interface IdempotencyReservationsOptions
-  extends WriteLimits, PartitionLayout, Pick<ClusterContext, 'features' | 'clock'> {
+export interface IdempotencyReservationsOptions extends WriteLimits, PartitionLayout, Pick<ClusterContext, 'clock'> {
   readonly writer: Pick<Writer, 'execute' | 'writeAhead'>;
   readonly calls: LeaderCalls;
 }
@@ -42,9 +41,9 @@ export interface IdempotencyReservationsOptions
  * share an entry. On a single node, the reservation only has to precede the write in the log, and
  * one sync stores both.
  *
- * At cluster version 5, a write of one key has no reservation. Such a write keeps its answer even
- * if another request has reserved the key since: before it is rejected, its partition is asked for
- * its record.
+ * Data from cluster version 5 has records without a reservation. Such a write of one key keeps its
+ * answer even if another request has reserved the key since: before it is rejected, its partition is
+ * asked for its record.
  */
 export class IdempotencyReservations {
   readonly #options: IdempotencyReservationsOptions;
@@ -56,12 +55,10 @@ export class IdempotencyReservations {
   /** Returns true if the command may be written at once. Otherwise it needs `reserve`. */
   reserveNow(command: Command, retry: KeyedCall): boolean {
     if (!hasOneKey(command)) return false;
-    const { writer, features } = this.#options;
-    if (!features.has('write-claims')) return true;
     if (bringsOwnReservation(command, retry, this.#options) || bugPlanted('idempotency-write-unclaimed')) return true;
     if (problemOf(command, this.#options) !== null) return false;
     const { rowKey, fingerprint } = retry;
-    return writer.writeAhead(
+    return this.#options.writer.writeAhead(
       reservationPartitionOf(rowKey.hash, this.#options),
       reservationBatch(rowKey.bytes, fingerprint),
     );

@@ -3,7 +3,6 @@ import { readUint53, writeUint53 } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
-import type { Features } from '../../../base/versions.js';
 import { errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { RETRIES } from '../../../storage/lsm/row-key.js';
@@ -63,17 +62,12 @@ interface Client {
  * which follows that key in a split. A patch with a run id has millions of slots that write once (run-slots.ts).
  */
 export class Sessions {
-  readonly #features: Features;
   /** Has only the clients with a slot that has written twice. */
   readonly #clients = new Map<string, Client>();
   /** The client of the last call: each write asks for it several times. */
   #last: Client | null = null;
   #cachedBytes = 0;
   readonly #sequenceBytes = new Uint8Array(SEQUENCE_BYTES);
-
-  constructor(features: Features) {
-    this.#features = features;
-  }
 
   /** Returns the recorded answer, or null for a write that is new. */
   recordOf(
@@ -87,6 +81,7 @@ export class Sessions {
     const last = isFirst ? undefined : this.#sequencesOf(call, group)[call.slot];
     if (last !== undefined && last < call.sequence) return null;
     const slotKey = isFirst ? slotKeyOf(call) : this.#cachedKeyOf(call);
+    // The slot's row comes first. It may have a later write, or a first write that a release before 0.8.0 has stored.
     let version = state.read(slotKey, RETRIES);
     if (version === null && isFirst && hasOneKey(command))
       version = state.read(firstWriteKeyOf(command.key, slotKey), RETRIES);
@@ -122,13 +117,8 @@ export class Sessions {
     const payload = answer.length === 0 ? this.#sequenceBytes : new Uint8Array(SEQUENCE_BYTES + answer.length);
     writeUint53(payload, 0, call.sequence);
     payload.set(answer, SEQUENCE_BYTES);
-    const key = call.sequence === 1 ? this.#firstKeyOf(command, call) : this.#remember(call, group);
+    const key = call.sequence === 1 ? firstKeyOf(command, call) : this.#remember(call, group);
     rows.put(RETRIES, key, payload, state.retentionStart(revision) + RETENTION, '');
-  }
-
-  #firstKeyOf(command: Command, call: SessionCall): Key {
-    const followsKey = hasOneKey(command) && this.#features.has('first-write-rows');
-    return followsKey ? firstWriteKeyOf(command.key, slotKeyOf(call)) : slotKeyOf(call);
   }
 
   /** Returns the key of the slot's row. If the entry is not appended after all, that row is only read once more. */
@@ -178,6 +168,10 @@ export class Sessions {
     if (index >= list.length) this.#cachedBytes += (index + 1 - list.length) * CACHED_BYTES.element;
     list[index] = element;
   }
+}
+
+function firstKeyOf(command: Command, call: SessionCall): Key {
+  return hasOneKey(command) ? firstWriteKeyOf(command.key, slotKeyOf(call)) : slotKeyOf(call);
 }
 
 export function slotKeyOf({ client, slot }: SessionCall): Key {

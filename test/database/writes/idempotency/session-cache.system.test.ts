@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import { putOf } from '../../../../sim/writing.js';
-import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.js';
 import type { SessionCall } from '../../../../src/database/commands/command.js';
 import { MAX_SESSION_CACHE_BYTES, Sessions } from '../../../../src/database/writes/idempotency/sessions.js';
 import type { Evaluation } from '../../../../src/database/writes/step.js';
@@ -21,7 +20,7 @@ function usedBytes(): number {
 
 /** `nameOf` returns the client, the slot and the partition of a write. */
 function mostCachedBytes(sequence: number, nameOf: (i: number) => [number, number, number]): number {
-  const sessions = new Sessions(featuresOf(HIGHEST_VERSION));
+  const sessions = new Sessions();
   const state = { read: () => null, retentionStart: () => 0 };
   const before = usedBytes();
   let most = 0;

@@ -10,6 +10,9 @@ import { holdsUnlike } from '../../../base/holds-unlike.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { deletionOf, named, putOf, write, type PutOptions } from '../../../../sim/writing.js';
 import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
+import { slotKeyOf } from '../../../../src/database/writes/idempotency/sessions.js';
+import { Step, type Evaluation } from '../../../../src/database/writes/step.js';
+import { RETRIES } from '../../../../src/storage/lsm/row-key.js';
 
 const CLIENT = new Uint8Array(16).fill(0xc3);
 
@@ -139,6 +142,23 @@ test('Rule retries-meet-their-record: a transaction that another partition would
   assert.deepEqual(await world.send(txn, name(1, true)), first);
   assert.equal(codeOf(await world.send(txn, name(2, true))), 'too_large');
   assert.equal(codeOf(await world.send(txn, name(2))), 'too_large', 'also when the first attempt comes last');
+  world.cluster.stopAll();
+});
+
+test("a first write that an earlier release has recorded in its slot's row is not repeated", async () => {
+  const world = await SessionWorld.begun(1);
+  const [key] = world.keysOf(0, 1);
+  const client = Buffer.from(CLIENT).toString('latin1');
+  const slotKey = slotKeyOf({ by: 'session', client, slot: 3, sequence: 1, isRepeated: false });
+  class OldRecord extends Step {
+    evaluate({ revision, rows }: Evaluation): Outcome {
+      rows.put(RETRIES, slotKey, Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0), 0, '');
+      return { revision };
+    }
+  }
+  const first = await world.run(world.cluster.leaderOf(0)!.running!.node.writer.execute(0, new OldRecord()));
+  const repeated = await world.store(key!, 'again', name(1, true));
+  assert.deepEqual([(repeated as Answer).revision, await world.show(key!)], [(first as Answer).revision, null]);
   world.cluster.stopAll();
 });
 
