@@ -154,7 +154,6 @@ function recording(service: Service, run: FilteredRun, { reached }: QueryWorld):
   return {
     partitionCount: service.partitionCount,
     query: (request, options) => service.query(request, options),
-    get: (key, options) => service.get(key, options),
     write(command, done) {
       const { key: hashed, condition } = command as Delete | Patch;
       const key = Buffer.from(hashed.bytes).toString('latin1');

@@ -11,18 +11,15 @@
 import { CairnError, errorOrThrow, isVerdict, type ErrorCode } from '../../base/errors.js';
 import type { KeyFailure } from '../../base/filtered-write-json.js';
 import type { Revision } from '../../base/times.js';
-import type { FilterNode } from '../../encoding/json/filter/filter.js';
-import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Delete, Outcome, Patch, SessionCall } from '../commands/command.js';
-import { hashKey, type Key } from '../commands/key.js';
+import { hashKey } from '../commands/key.js';
 import type { Caller } from '../reads/scan.js';
 import type { Match } from './match-page.js';
 import type { Service } from './service.js';
 
 export interface MatchChange {
-  readonly query: { readonly filter: FilterNode };
   /** The query's filter as JSON text. */
   readonly filterText: string;
   readonly change: Pick<Delete, 'kind'> | Pick<Patch, 'kind' | 'format' | 'patch' | 'expiry'>;
@@ -31,7 +28,7 @@ export interface MatchChange {
 }
 
 export interface WriteContext {
-  readonly service: Pick<Service, 'get' | 'write' | 'partitionCount'>;
+  readonly service: Pick<Service, 'write' | 'partitionCount'>;
   readonly clock: Clock;
   readonly caller: Caller;
 }
@@ -129,7 +126,6 @@ export class MatchWrites {
     if (isConflict(outcome) && unchangedSince === null) {
       outcome = await this.#write({ ...change, key, condition: { revisions, orFilter: filterText }, ...sessionOf(1) });
       if (outcome instanceof CairnError && isUncertain(outcome)) this.hasLostFilter = true;
-      if (isConflict(outcome)) await this.#requireMismatch(key, outcome as CairnError);
     }
     if (isConflict(outcome)) return 'skipped';
     if (outcome instanceof CairnError) throw outcome;
@@ -144,23 +140,6 @@ export class MatchWrites {
       if (!(outcome instanceof CairnError) || !BUSY.has(outcome.code) || attempt === MAX_ATTEMPTS) return outcome;
       await sleep(clock, outcome.code === 'rate_limited' ? RATE_LIMITED_RETRY_MS : FIRST_RETRY_MS * 2 ** (attempt - 1));
     }
-  }
-
-  /** A leader of release 0.3.0 ignores the filter. A key that it has rejected although the key matches has failed. */
-  async #requireMismatch(key: Key, { extra }: CairnError): Promise<void> {
-    const rejectedRevision = Number(extra?.['currentRevision'] ?? 0);
-    if (rejectedRevision === 0 || !(await this.#matchesAt(key, 0))) return;
-    const matched = await this.#matchesAt(key, rejectedRevision).catch(errorOrThrow);
-    if (matched === false) return;
-    const problem = 'the key was not patched or deleted, because another client changed it at the same time';
-    throw new CairnError('precondition_failed', `${problem}; retry for this key`);
-  }
-
-  /** `at` is 0 for the latest version. */
-  async #matchesAt(key: Key, at: Revision): Promise<boolean> {
-    const version = await this.#context.service.get(key, { at });
-    if (version === null || version.contentType !== '') return false;
-    return new Matcher(this.#request.query.filter).matches(version.value, 0, version.value.length);
   }
 }
 

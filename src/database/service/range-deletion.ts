@@ -4,7 +4,7 @@ import { without, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
-import type { Command, Outcome } from '../commands/command.js';
+import type { Outcome } from '../commands/command.js';
 import { deletedBy } from '../commands/delete-unchanged.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Service } from './service.js';
@@ -34,9 +34,8 @@ type DeletionService = Pick<Service, 'openScan' | 'write' | 'partitionCount'>;
 
 /** Keys that were read together. */
 interface Page {
-  /** The keys that have not changed since the deletion's revision, and their revisions. */
+  /** The keys that have not changed since the deletion's revision. */
   readonly keys: readonly Key[];
-  readonly revisions: readonly Revision[];
   /** How many keys were read, and the last of them. */
   readonly passed: number;
   readonly lastKey: Uint8Array;
@@ -84,7 +83,7 @@ export async function deleteStep(
     let deleted = 0;
     for (const part of without({ startKey, endKey }, writable)) {
       const forbidden = await firstUnchanged(service, { ...range, ...part }, upTo, caller);
-      const { count, failure } = await deleteEach(service, forbidden);
+      const { count, failure } = await deleteKeys(service, forbidden, upTo);
       if (failure !== null) throw failure;
       deleted += count;
     }
@@ -96,7 +95,7 @@ export async function deleteStep(
       const isFull = !scan.done && passed >= STEP_KEYS;
       // The next page is read while this one is on its way to the disk.
       const [{ count, failure }, next]: [Deleted, Page | CairnError | null] = await Promise.all([
-        deletePage(service, page, upTo),
+        deleteKeys(service, page.keys, upTo),
         isFull ? null : readPage(service, scan, upTo, caller).catch(errorOrThrow),
       ]);
       deleted += count;
@@ -137,7 +136,6 @@ async function readPage(
   caller: Caller,
 ): Promise<Page | null> {
   const keys: Key[] = [];
-  const revisions: Revision[] = [];
   const newer = new KeyBuffer();
   let passed = 0;
   let endsWithNewer = false;
@@ -148,10 +146,9 @@ async function readPage(
       endsWithNewer = item.revision > upTo;
       if (endsWithNewer) return newer.keep(item);
       keys.push(hashKey(copyBytes(item.key, item.keyStart, item.keyLength), partitionCount));
-      revisions.push(item.revision);
     });
   }
-  return { keys, revisions, passed, lastKey: endsWithNewer ? newer.view() : keys.at(-1)!.bytes };
+  return { keys, passed, lastKey: endsWithNewer ? newer.view() : keys.at(-1)!.bytes };
 }
 
 /** The first key of a range that has not changed since `upTo`, if there is one. */
@@ -160,41 +157,19 @@ async function firstUnchanged(
   range: ScanOptions,
   upTo: Revision,
   caller: Caller,
-): Promise<Pick<Page, 'keys' | 'revisions'>> {
+): Promise<readonly Key[]> {
   const scan = await service.openScan(range);
   try {
     let page = await readPage(service, scan, upTo, caller);
     while (page?.keys.length === 0) page = await readPage(service, scan, upTo, caller);
-    return { keys: page?.keys.slice(0, 1) ?? [], revisions: page?.revisions ?? [] };
+    return page?.keys.slice(0, 1) ?? [];
   } finally {
     scan.close();
   }
 }
 
-async function deletePage(service: DeletionService, page: Page, upTo: Revision): Promise<Deleted> {
-  if (page.keys.length === 0) return { count: 0, failure: null };
-  const outcome = await write(service, { kind: 'deleteUnchanged', keys: page.keys, upTo });
-  const failure = outcome instanceof CairnError ? outcome : null;
-  return failure?.code === 'not_implemented' ? deleteEach(service, page) : { count: deletedBy(outcome), failure };
-}
-
-/** A compare-and-swap for each key, which works at any cluster version. */
-async function deleteEach(
-  service: DeletionService,
-  { keys, revisions }: Pick<Page, 'keys' | 'revisions'>,
-): Promise<Deleted> {
-  const deletes = keys.map((key, i) =>
-    write(service, { kind: 'delete', key, condition: { revisions: [revisions[i]!] } }),
-  );
-  let count = 0;
-  let failure: CairnError | null = null;
-  for (const outcome of await Promise.all(deletes)) {
-    if (!(outcome instanceof CairnError)) count += outcome.deleted === true ? 1 : 0;
-    else if (outcome.code !== 'precondition_failed') failure = outcome;
-  }
-  return { count, failure };
-}
-
-function write(service: DeletionService, command: Command): Promise<Outcome> {
-  return new Promise((resolve) => service.write(command, resolve));
+async function deleteKeys(service: DeletionService, keys: readonly Key[], upTo: Revision): Promise<Deleted> {
+  if (keys.length === 0) return { count: 0, failure: null };
+  const outcome = await new Promise<Outcome>((done) => service.write({ kind: 'deleteUnchanged', keys, upTo }, done));
+  return { count: deletedBy(outcome), failure: outcome instanceof CairnError ? outcome : null };
 }

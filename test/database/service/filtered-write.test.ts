@@ -45,7 +45,6 @@ function step(
   const service: StepContext['service'] = {
     partitionCount: PARTITIONS,
     query: (...given) => world.service.query(...given),
-    get: (...given) => world.service.get(...given),
     write: (command, done) =>
       void Promise.resolve(interfere?.(Buffer.from((command as Patch).key.bytes).toString())).then((outcome) =>
         outcome instanceof CairnError ? done(outcome) : world.service.write(command, done),

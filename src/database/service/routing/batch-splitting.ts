@@ -54,7 +54,7 @@ export class BatchSplitting {
     const { operations, retry } = batch;
     if (!hasSeveralPlacements(batch) && !isSplitPermission(rejection)) return rejection;
     if (retry !== undefined && !isSplitPermission(rejection)) {
-      // A leader of release 0.4.0 gives no permission. It may not have recorded its rejection either.
+      // Without a recorded permission, a retry might not make the same pieces.
       if (retry.by === 'key' || retry.isRepeated) return rejection;
       // A leader records a rejection for a session only if the write is marked as repeated.
       return this.#write(call, { ...batch, retry: { ...retry, isRepeated: true } }, depth);

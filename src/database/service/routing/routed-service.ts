@@ -180,8 +180,7 @@ export class RoutedService implements Service {
   }
 
   #writeBatch(batch: Batch, done: Done): void {
-    if (this.#map.isAlone || !this.#options.features.has('batches-by-node'))
-      BATCH_SPEC.submit(batch, this.#route, done);
+    if (this.#map.isAlone) BATCH_SPEC.submit(batch, this.#route, done);
     else this.#batchForwarding.write(batch, done);
   }
 

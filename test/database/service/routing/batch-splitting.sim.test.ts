@@ -1,18 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import {
-  batch,
-  keyed,
-  named,
-  put,
-  putOperation,
-  write,
-  type WriteTarget,
-  type Written,
-} from '../../../../sim/writing.js';
+import { batch, keyed, named, put, putOperation, type WriteTarget, type Written } from '../../../../sim/writing.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { clientError } from '../../../../src/client/errors.js';
 import type { Batch, BatchOperation } from '../../../../src/database/commands/command.js';
 import { hashKey, systemKey } from '../../../../src/database/commands/key.js';
 import { tooLarge } from '../../../../src/database/commands/write-limits.js';
@@ -167,7 +157,7 @@ for (const [name, retried] of [
     world.cluster.stopAll();
   });
 
-  test(`a batch with ${name} is not split after a rejection that a leader of release 0.4.0 did not record`, async (t) => {
+  test(`a batch with ${name} is not split after a rejection that is no recorded permission`, async (t) => {
     const world = await World.started(1);
     // The reservation of an Idempotency-Key is an empty batch.
     t.mock.method(Idempotency.prototype, 'evaluate', ({ operations: { length } }: Batch) =>
@@ -175,25 +165,6 @@ for (const [name, retried] of [
     );
     const results = await world.putAll(retried(world.nodes[0]!.service, false), keysOf(40, String));
     for (const { error } of results) assert.match(error!.message, /found 4000/);
-    world.cluster.stopAll();
-  });
-
-  test(`a node of release 0.4.0 reports an unknown outcome for the retry of a split batch with ${name}`, async () => {
-    const world = await World.started(1);
-    const { service, writer } = world.cluster.leaderOf(0)!.running!.node;
-    // Such a node passes the leader's response to the client.
-    const oldNode: WriteTarget = {
-      partitionCount: 1,
-      write: (command, done) => void writer.execute(0, command).then(done),
-    };
-    const keys = keysOf(40, String);
-    await world.putAll(retried(service, false), keys);
-    const outcome = await world.run(
-      write(retried(oldNode, true), { kind: 'batch', operations: world.operationsOf(keys) }),
-    );
-    assert.ok(outcome instanceof CairnError);
-    assert.deepEqual([outcome.code, outcome.extra?.['outcome']], ['too_large', 'unknown']);
-    assert.equal(clientError(outcome).outcome, 'unknown');
     world.cluster.stopAll();
   });
 }

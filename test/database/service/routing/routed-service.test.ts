@@ -5,8 +5,7 @@ import { encodeResponseFrame } from '../../../../src/encoding/codec/client-proto
 import type { StoredVersion } from '../../../../src/encoding/codec/versions.js';
 import type { Caller, ReadOptions } from '../../../../src/database/reads/scan.js';
 import { NEVER, type BatchOperation } from '../../../../src/database/commands/command.js';
-import { featuresOf } from '../../../../src/base/versions.js';
-import { deletionOf, write, written } from '../../../../sim/writing.js';
+import { deletionOf } from '../../../../sim/writing.js';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';
 
 const THREE = ['n1', 'n2', 'n3'];
@@ -90,19 +89,6 @@ test('a batch is done by the leaders of its keys; the results are in the order o
 });
 
 const MANY_PUTS = Array.from({ length: 40 }, (_, i) => putOperation(`k${i}`, String(i)));
-
-test('below cluster version 7 each part of a batch is a call of its own', async () => {
-  const world = worldLedBy('n2', { routed: { features: featuresOf(6) } });
-  assert.ok((await world.run(world.node('n1').batch(MANY_PUTS))).every(({ code }) => code === 'ok'));
-  assert.equal(world.requests.length, PARTITIONS);
-});
-
-test('below cluster version 7 a page of a range delete is refused, and no other node hears of it', async () => {
-  const world = worldLedBy('n2', { routed: { features: featuresOf(6) } });
-  const page = { kind: 'deleteUnchanged', keys: [MANY_PUTS[0]!.key], upTo: 1 } as const;
-  const { code } = written(await world.run(write(world.node('n1').routed, page)));
-  assert.deepEqual([code, world.requests.length], ['not_implemented', 0]);
-});
 
 test('the parts of a batch that the asked node does not lead go on to their leader, and the others are not repeated', async () => {
   const world = worldLedBy('n2');
