@@ -5,9 +5,6 @@
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
-import { featureMissing, type Feature } from '../../base/versions.js';
-import { isJsonPath } from '../../encoding/json/filter/path.js';
-import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { pageShare } from '../reads/replica-reads/page-share.js';
@@ -26,7 +23,7 @@ import { RankView } from './rank.js';
 import { KEYS_AT_ONCE, openCandidates, type Part, type LocalCandidatesOptions } from './local-candidates.js';
 import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.js';
 
-export interface PageReadOptions extends LocalCandidatesOptions, Pick<ClusterContext, 'nodeId' | 'features' | 'ask'> {
+export interface PageReadOptions extends LocalCandidatesOptions, Pick<ClusterContext, 'nodeId' | 'ask'> {
   /** Chooses the nodes. */
   readonly replicaReads: ReplicaReads;
   readonly stats: QueryStats;
@@ -132,7 +129,6 @@ export class PageRead {
       indexes,
       position: progress.position,
     };
-    if (nodeId !== self) this.#mustNotNeedUpgrade(partitions);
     try {
       await (nodeId === self ? this.#readHere(part, progress) : this.#readThere(nodeId, part, progress));
     } catch (error) {
@@ -170,10 +166,7 @@ export class PageRead {
   }
 
   async #readThere(nodeId: string, part: Part, progress: Progress): Promise<void> {
-    const { replicaReads, features } = this.#options;
-    // The partitions have replicas here, which are chosen again when they have caught up.
-    if (!features.has(stepFeatureOf(this.#task).feature))
-      throw new CairnError('not_ready', "this node's replica has not caught up enough to serve the query; retry");
+    const { replicaReads } = this.#options;
     const sharing = this.#readShare(nodeId, part, progress);
     this.#firstReads.push(sharing);
     if (await sharing) return;
@@ -236,30 +229,10 @@ export class PageRead {
     if (this.#shouldContinue()) await mergePartial(this.collector, partial, this.#reader.slice).catch(unmerged);
   }
 
-  #mustNotNeedUpgrade(partitions: readonly number[]): void {
-    const { features, host } = this.#options;
-    const { feature, what } = stepFeatureOf(this.#task);
-    if (features.has(feature) || partitions.every((partition) => host.groups[partition]!.isPresent)) return;
-    throw featureMissing(feature, `${what} of keys that other nodes have`);
-  }
-
   #shouldContinue(): boolean {
     this.#reader.check();
     return !this.#isClosed;
   }
-}
-
-/** The newest feature that another node needs for a step of this task, and the task's description for an error. */
-function stepFeatureOf({ request }: Task): { readonly feature: Feature; readonly what: string } {
-  if (request.kind === 'aggregate' && request.sizes !== undefined)
-    return { feature: 'key-sizes', what: 'summing the sizes' };
-  if (request.kind === 'query' && request.fields !== undefined) {
-    return { feature: 'projections', what: 'a query for "fields"' };
-  }
-  if (pathsOfRequest(request).some(({ text }) => isJsonPath(text))) {
-    return { feature: 'array-positions', what: 'a query by array positions' };
-  }
-  return { feature: 'queries', what: 'a query' };
 }
 
 /** A part of the result may already be merged, so no other replica may repeat the step. */

@@ -10,7 +10,7 @@
 // values, and an order would put a member that `fields` omits into the next cursor.
 //
 // `after` allows another prefix and filter, so it cannot verify that checksum. A *wrapper* precedes the cursor:
-// version u8, checksum u32 of the cursor and the sort. Clusters below version 17 return bare cursors. A bare cursor
+// version u8, checksum u32 of the cursor and the sort. A program may have kept a bare cursor of an earlier release. It
 // needs the same request, because nothing else shows that the cursor is complete and has the same order.
 
 import { equalRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';

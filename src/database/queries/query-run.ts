@@ -274,7 +274,7 @@ export class QueryRun implements RunningQuery {
     if (items.bound === null) return null;
     const request = this.#request as QueryRequest;
     const cursor = encodeQueryCursor({ revision, order, after: items.lastRank }, request);
-    return this.#options.features.has('position-cursors') ? wrapQueryCursor(cursor, request) : cursor;
+    return wrapQueryCursor(cursor, request);
   }
 }
 

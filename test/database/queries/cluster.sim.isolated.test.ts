@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { watchFailpoints } from '../../../src/base/failpoints.js';
 import type { AggregateJson } from '../../../sim/checkers/queries/request-json.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
 import { QUERY_STEP } from '../../../src/database/queries/step-rpc.js';
 import { peopledAccess } from '../access/memory-access.js';
@@ -71,19 +70,6 @@ test('nodes and their workers project values, and the first groups are those of 
   assert.deepEqual(groups, [{ by: [2], count: 20, values: { sum: 610 } }]);
 });
 
-test('below the version of projections, a node projects its own replicas and asks no other node', async () => {
-  const highestVersion = FEATURE_VERSIONS.projections - 1;
-  const request = { ...ORDERS, fields: ['n'] };
-  const sharded = await QueryWorld.start(3, { ...SHARDED, highestVersion });
-  await assert.rejects(sharded.run(query(sharded.service, request)), { code: 'not_implemented', message: /"fields"/ });
-  const whole = await QueryWorld.start(3, { highestVersion });
-  await whole.fill(orders(10));
-  let detours = 8;
-  watchFailpoints({ passed: () => {}, takes: (detour) => detour === 'server-part-elsewhere' && detours-- > 0 });
-  assert.deepEqual((await whole.run(query(whole.service, request))).items[1]!.value, { n: 1 });
-  assert.equal(whole.nodes[0]!.queries.stats.examined, 10);
-});
-
 test('a page that one node has filled still takes the earlier keys of a slower node', async () => {
   const world = await QueryWorld.start(3, { ...SHARDED, tuning: { queries: { stepKeys: 1 } } });
   await world.fill(orders(90));
@@ -115,24 +101,6 @@ test('Rule steps-count-once: another replica goes on with an aggregate whose nod
   const expected = [{ by: [], count: 60, values: { sum: 1770 } }];
   assert.deepEqual(await sumAcross((node) => world.network.breakConnections('n1', `n${node + 1}`)), expected);
   assert.deepEqual(await sumAcross((node) => world.kill(node)), expected);
-});
-
-test('below the version of queries, a node answers from its own replicas and asks no other', async () => {
-  const highestVersion = FEATURE_VERSIONS.queries - 1;
-  const whole = await QueryWorld.start(3, { highestVersion });
-  await whole.fill(orders(10));
-  let detours = 8;
-  watchFailpoints({ passed: () => {}, takes: (detour) => detour === 'server-part-elsewhere' && detours-- > 0 });
-  assert.equal((await whole.run(query(whole.service, ORDERS))).items.length, 10);
-  assert.deepEqual(
-    whole.nodes.map(({ queries }) => queries.stats.examined),
-    [10, 0, 0],
-  );
-  const sharded = await QueryWorld.start(3, { ...SHARDED, highestVersion });
-  await assert.rejects(sharded.run(query(sharded.service, ORDERS)), {
-    code: 'not_implemented',
-    message: /cairn cluster upgrade/,
-  });
 });
 
 test('a node that is asked for a step checks the rights again, and refuses a task that is none', async () => {

@@ -5,7 +5,6 @@ import { prefixRange } from '../../../base/key-ranges.js';
 import { startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import type { IndexDefinitionJson } from '../../../base/query-json.js';
-import type { Features } from '../../../base/versions.js';
 import { conjuncts } from '../../../encoding/json/filter/filter.js';
 import type { Index } from '../../commands/index-rows.js';
 import type { Engine } from '../../../storage/engine/engine.js';
@@ -35,7 +34,6 @@ import { findUnions, type UnionSearch } from './unions.js';
 export interface IndexPlannerOptions extends IndexCandidatesOptions {
   readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole' | 'list'>;
   readonly engine: Pick<Engine, 'scan'>;
-  readonly features: Features;
 }
 
 interface Choice extends Pick<PricedPlan, 'path' | 'union'> {
@@ -87,7 +85,7 @@ export class IndexPlanner implements Planner {
     const paths = this.#fittingPaths(planning, null);
     const unready: AccessPath[] = [];
     for (const path of paths) if (!(await this.#isReady(path.index, planning))) unready.push(path);
-    const unions = this.#mayUseUnion(planning) ? (await this.#findUnions(planning, null)).unions : [];
+    const unions = mayUseUnion(planning) ? (await this.#findUnions(planning, null)).unions : [];
     const contest = { ...contestOf(paths, planning, true), unions };
     return suggestIndex(planning.request.prefix, wanted, contest, unready, this.#sampleOf(planning));
   }
@@ -132,7 +130,7 @@ export class IndexPlanner implements Planner {
       else if (await this.#isReady(index, planning)) paths.push(path);
       else rejected.set(index, () => `it is not ready in all partitions at revision ${planning.revision}`);
     }
-    if (demand !== false && this.#mayUseUnion(planning)) {
+    if (demand !== false && mayUseUnion(planning)) {
       const { unions, reasons } = await this.#findUnions(planning, typeof demand === 'string' ? demand : null);
       for (const [index, reason] of reasons) if (rejected.has(index)) rejected.set(index, () => reason);
       if (unions.length > 0) {
@@ -153,10 +151,6 @@ export class IndexPlanner implements Planner {
     const mayHaveFewRows = paths.length === 1 && !planning.hasTooManyRows;
     if (mayHaveFewRows && (await hasFewRows(sample, paths[0]!))) return { path: paths[0]!, rejected };
     return choiceOf(await rankPlans(sample, contest), rejected);
-  }
-
-  #mayUseUnion({ request }: Planning): boolean {
-    return conjuncts(request.filter).some(({ op }) => op === '$or') && this.#options.features.has('index-unions');
   }
 
   /** `onlyName` restricts all branches to one index. */
@@ -187,6 +181,10 @@ export class IndexPlanner implements Planner {
       slice,
     });
   }
+}
+
+function mayUseUnion({ request }: Planning): boolean {
+  return conjuncts(request.filter).some(({ op }) => op === '$or');
 }
 
 function wantedBy({ request, order }: Planning): Wanted {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Filter } from '../../../../src/base/query-json.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { MAX_UNION_BRANCHES } from '../../../../src/database/queries/planner/unions.js';
 import { aggregate, query, QueryWorld } from '../query-world.js';
 import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';
@@ -57,14 +56,4 @@ test('the planner and an $or', async (t) => {
     assert.match(await reasonOf([{ n: 1 }, { other: 1 }]), /branch 2 of 2 has no usable index/);
     assert.match(await reasonOf(Array.from({ length: MAX_UNION_BRANCHES + 1 }, (_, n) => ({ n }))), /more than 32/);
   });
-});
-
-test('before the cluster is upgraded, an $or scans, and no array position is stored or sent', async () => {
-  const highestVersion = FEATURE_VERSIONS['index-unions'] - 1;
-  const world = await QueryWorld.start(2, { replicationFactor: 1, highestVersion });
-  await createIndexes(world, { n: { prefix, fields: ['n'] } });
-  assert.equal((await explain(world, { prefix, filter: { $or: [{ n: 1 }, { n: 2 }] } })).plan.index, null);
-  const refusal = { code: 'not_implemented', message: /array positions.*cairn cluster upgrade/ };
-  await assert.rejects(createIndexes(world, { first: { prefix, fields: ['$.a[0]'] } }), refusal);
-  await assert.rejects(world.run(query(world.service, { prefix, sort: ['$.a[0]'] })), refusal);
 });
