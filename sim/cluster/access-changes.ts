@@ -169,12 +169,12 @@ export class AccessChanges {
   }
 
   #setRole(name: string): Promise<void> {
-    const { cluster, prng } = this.#options;
+    const { prng } = this.#options;
     const prefixes = PREFIXES.filter(() => prng.chance(0.5));
     const rights = { read: prefixes, write: prng.chance(0.6) ? prefixes : [] };
     this.#roles.set(name, rights);
     // One role names the same keys by ranges, so the checker judges both kinds of rules.
-    const hasRanges = name === 'guest' && cluster.hosts.some(({ running }) => running?.node.version.has('etcd'));
+    const hasRanges = name === 'guest';
     const allow = prefixes.map((prefix): Rule => {
       const keys = hasRanges && prefix !== '' ? { start: prefix, end: prefix.replace(':', '%3B') } : { prefix };
       return { ...keys, rights: rights.write.length > 0 ? ['read', 'write'] : ['read'] };

@@ -7,7 +7,6 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { revisionToMs } from '../../base/times.js';
-import { featureMissing, requireFeature, type Feature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -18,7 +17,6 @@ import type { SyncDisk } from '../../ports/disk.js';
 import {
   AUTH_CONFIG,
   changed,
-  hasLongSubject,
   isOwn,
   noAdministrator,
   type AccessChange,
@@ -28,7 +26,6 @@ import {
 import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
 import { AccessFreshness } from './freshness.js';
 import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
-import type { ClusterRight } from '../../base/roles.js';
 import { UsersMark } from './users-mark.js';
 
 /** By default no client needs a token, until the cluster turns authentication on. */
@@ -62,14 +59,6 @@ const ASK_MS = 2000;
 const KNOWN_MS = 1000;
 const KEY_CHECK_INTERVAL_MS = 1000;
 const MAX_KEY_AGE_MS = 90 * 24 * 3_600_000;
-/** The limit without the feature `many-roles`. */
-const MAX_EARLIER_ROLES = 256;
-/** Earlier releases could not restore a role with one of these rights. */
-const FEATURES_OF_RIGHTS: Partial<Record<ClusterRight, Feature>> = {
-  feeds: 'feeds',
-  mirror: 'mirrors',
-  standby: 'mirrors',
-};
 
 /** Changes of users, roles and tokens. `Authenticator` says what they allow. */
 export class Access {
@@ -159,7 +148,7 @@ export class Access {
     // With two changes, the cluster would be open between them, and would stay open after a crash there.
     const enables = wanted.what === 'administrator' && this.known.isAwaitingUsers;
     const change = enables ? { ...wanted, enables } : wanted;
-    this.#mustSupport(change);
+    this.refuseOnMirror();
     if (change.what === 'enabled' && change.isEnabled) await this.#mustAllKnowUsers();
     const { epoch } = await this.#setting.submit(this.#endpoint, (epoch) => changeRequest(by, change, epoch));
     // A node that knows a user rejects requests until it has confirmed its copy once (freshness.ts).
@@ -176,28 +165,13 @@ export class Access {
       const current = await this.#setting.latest();
       if (current === null) throw noAdministrator();
       const change = plan(current);
-      this.#mustSupport(change);
+      this.refuseOnMirror();
       return this.#endpoint.call(leader, changeRequest(by, change, current.epoch)).catch(unknownOutcomeOrThrow);
     };
     const { meta } = this.#options.host;
     const outcome = await withLeader(this.#options, meta, (leader) => this.#updating.run(() => attempt(leader)));
     if (outcome instanceof CairnError) throw outcome;
     return { epoch: outcome.epoch, pending: await this.#pendingNodes(outcome.epoch) };
-  }
-
-  #mustSupport(change: AccessChange): void {
-    this.refuseOnMirror();
-    if (change.what === 'user' && hasLongSubject(change.name)) {
-      const what = 'a user name with a space or more than 100 characters after its "#"';
-      requireFeature(this.#options.features, 'long-subjects', what);
-    }
-    for (const rule of change.what === 'role' ? change.role.allow : []) {
-      if ('start' in rule) requireFeature(this.#options.features, 'etcd', 'a rule for a range of keys');
-      for (const right of 'cluster' in rule ? rule.cluster : []) {
-        const feature = FEATURES_OF_RIGHTS[right];
-        if (feature !== undefined) requireFeature(this.#options.features, feature, `the right "${right}"`);
-      }
-    }
   }
 
   /**
@@ -247,12 +221,7 @@ export class Access {
       const identity = by === '' ? null : this.known.ofUser(principalOf(by, roles));
       const refusal = isOwn(by, change, current) ? identity?.refusal() : identity?.clusterRefusal('admin');
       if (refusal) throw refusal;
-      const next = changed(current, change, this.#nowMs);
-      // A promoted standby may already have more roles, which it has copied from its source.
-      const mostRoles = Math.max(MAX_EARLIER_ROLES, current?.roles.length ?? 0);
-      if (next === null || next.roles.length <= mostRoles || this.#options.features.has('many-roles')) return next;
-      const { message } = featureMissing('many-roles', `storing more than ${MAX_EARLIER_ROLES} roles`);
-      throw new CairnError('too_large', message);
+      return changed(current, change, this.#nowMs);
     });
     return { epoch: set?.epoch ?? 0 };
   }

@@ -123,8 +123,6 @@ export const LOGGED_IN = 'l-';
  * 255 in `sub`.
  */
 export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}$/;
-/** The part of these names that cluster version 5 can store. */
-const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
 
 export const EMPTY_CONFIG: AuthConfig = {
   epoch: 0,
@@ -135,11 +133,6 @@ export const EMPTY_CONFIG: AuthConfig = {
   revoked: [],
   keys: [],
 };
-
-/** Whether a user can be stored under this name only with the feature `long-subjects`. */
-export function hasLongSubject(name: string): boolean {
-  return FOREIGN_USER_NAME.test(name) && !SHORT_FOREIGN_USER_NAME.test(name);
-}
 
 /** Whether the change needs no right: users may change their own password, and create and revoke their own tokens. */
 export function isOwn(user: string, change: AccessChange, set: AuthConfig | null): boolean {
