@@ -2,8 +2,6 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startFixture } from '../server/api/http/http-fixture.js';
-import { memoryIndexes } from '../server/api/http/memory-indexes.js';
 import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
 import { temporaryDirectory, until } from '../integration/data-directory.js';
 import { WatchedNode } from '../server/node/watched-node.js';
@@ -85,11 +83,9 @@ test('a dry run, --prefix and --no-indexes create no index, and --all deletes no
 
 test('a restore whose indexes the cluster would refuse says so before it writes', async (t) => {
   const eight = Array.from({ length: 8 }, (_, i) => ({ name: `i${i}`, prefix: 'user:', fields: [`f${i}`] }));
-  const early = await startFixture(t, { indexes: { ...memoryIndexes(), isAvailable: false } });
   const cases: [object[], string[], number, RegExp][] = [
     [[BY_AGE], [], 4, /"by-age" has another definition.*--no-indexes/],
     [eight, [], 4, /at most 8 indexes can cover the same key.*--no-indexes/],
-    [eight, ['--http', `127.0.0.1:${early.port}`], 1, /need cluster version 8.*--no-indexes/],
     [[{ prefix: '' }], [], 1, /corruption: .*a list of indexes/],
   ];
   for (const [indexes, words, code, message] of cases) {

@@ -2,8 +2,6 @@ import { errorOrThrow } from '../../base/errors.js';
 import type { LogFields } from '../../base/logger.js';
 import type { IndexJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
-import { requireFeature } from '../../base/versions.js';
-import { isJsonPath } from '../../encoding/json/filter/path.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { Setting } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
@@ -56,11 +54,6 @@ export class Indexes {
     this.#builder.close();
   }
 
-  /** Whether the cluster version allows indexes. */
-  get isAvailable(): boolean {
-    return this.#options.features.has('indexes');
-  }
-
   get stats(): IndexStats {
     return { ...this.#builder.stats, rowsWritten: this.#options.writer.indexRowsWritten };
   }
@@ -96,14 +89,9 @@ export class Indexes {
     fence: CatalogFence | null = null,
     caller: LogFields = {},
   ): Promise<IndexJson> {
-    const { features, setting, logger } = this.#options;
+    const { setting, logger } = this.#options;
     setting.refuseOnMirror();
     const wanted = parseIndexDefinition(name, definition);
-    const hasPositions = wanted.fields.some(isJsonPath);
-    const feature = hasPositions ? 'array-positions' : 'indexes';
-    // A node may hear of the cluster version later than the one that has raised it.
-    if (!features.has(feature)) await setting.read();
-    requireFeature(features, feature, hasPositions ? 'an index of array positions' : 'an index');
     const log = new ChangeLog(logger, caller);
     let stored: IndexDefinition | undefined;
     await withCatalogFence(fence, null, (check) =>

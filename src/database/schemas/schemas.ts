@@ -6,7 +6,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { LogFields } from '../../base/logger.js';
 import type { Revision } from '../../base/times.js';
-import { requireFeature } from '../../base/versions.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
@@ -112,13 +111,8 @@ export class Schemas {
     isRestored = false,
     condition: Condition | null = null,
   ): Promise<SchemaInEffect> {
-    const { setting, features, logger } = this.#options;
+    const { setting, logger } = this.#options;
     setting.refuseOnMirror();
-    if (wanted.schemaVersion !== undefined) {
-      // A node may hear of the cluster version later than the node that has raised it.
-      if (!features.has('schema-versions')) await setting.read();
-      requireFeature(features, 'schema-versions', 'a schema version');
-    }
     const { schema, unchecked } = await this.#compile(wanted.schema);
     const stored = { ...wanted, schema };
     if (!isRestored) await this.#refuseForeignSyntax(stored);

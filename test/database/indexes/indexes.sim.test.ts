@@ -51,14 +51,3 @@ test('the progress counts the partitions of other nodes, as far as those answer'
   assert.equal((await world.run(indexes.get('by-status'))).readyPartitions, 8 - lostCount);
   world.cluster.stopAll();
 });
-
-test('a cluster of an earlier version refuses an index, and says how to upgrade', async () => {
-  const world = new StagedCluster(4, { nodes: 3, groups: 2 });
-  for (const host of world.cluster.hosts) host.highestVersion = 7;
-  await world.start();
-  const { indexes } = world.cluster.hosts[0]!.running!.node;
-  const refusal = { code: 'not_implemented', message: /version 8.*cairn cluster upgrade/ };
-  await assert.rejects(world.run(indexes.create('by-status', BY_STATUS)), refusal);
-  assert.deepEqual(await world.run(indexes.list()), []);
-  world.cluster.stopAll();
-});

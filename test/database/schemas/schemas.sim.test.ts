@@ -3,7 +3,6 @@ import { afterEach, test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import type { Command, Outcome, Patch, TxnOperation } from '../../../src/database/commands/command.js';
 import { CommitStep } from '../../../src/database/transactions/commit-step.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
@@ -383,16 +382,5 @@ test('the highest schema version wins among concurrent calls through all nodes',
   await world.run(Promise.all(calls));
   const [stored] = await world.run(node.running!.node.schemas.list());
   assert.deepEqual([stored!.schemaVersion, stored!.schema], [6, '{"const":6}']);
-  world.cluster.stopAll();
-});
-
-test('a cluster of an earlier version rejects a schema version, and says how to upgrade', async () => {
-  const world = new SchemaWorld(22);
-  world.nodes[1]!.highestVersion = FEATURE_VERSIONS['schema-versions'] - 1;
-  await world.start();
-  const { schemas } = world.nodes[0]!.running!.node;
-  const refusal = { code: 'not_implemented', message: /cairn cluster upgrade/ };
-  await assert.rejects(world.run(schemas.set({ prefix: 'k', mode: 'warn', schema: '{}', schemaVersion: 1 })), refusal);
-  assert.deepEqual(await world.run(schemas.list()), []);
   world.cluster.stopAll();
 });

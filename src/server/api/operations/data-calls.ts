@@ -16,7 +16,7 @@ export interface OpenPorts {
   readonly ports: Readonly<Partial<Record<PortName | 'etcd', number>>>;
 }
 
-export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'findIdentical' | 'remove'>;
+export type IndexCalls = Pick<Indexes, 'list' | 'get' | 'create' | 'findIdentical' | 'remove'>;
 
 export type LoginCalls = Pick<Logins, 'login' | 'knows'>;
 

@@ -35,11 +35,7 @@ export const INDEXES_OPERATION: Operation<'indexes'> = {
       summary: 'List indexes',
       description: 'The indexes whose keys the user has the right to read. An administrator sees all indexes.',
       responses: {
-        200: ok(
-          'the indexes, sorted by name; needsUpgrade is set if the cluster version is too low for indexes',
-          object({ items: array(INDEX), needsUpgrade: boolean }, ['items']),
-          LIST_HEADERS,
-        ),
+        200: ok('the indexes, sorted by name', object({ items: array(INDEX) }, ['items']), LIST_HEADERS),
         503: UNAVAILABLE,
       },
       handle: (target, _request, _query, { indexes }) =>
@@ -131,8 +127,7 @@ export const INDEXES_OPERATION: Operation<'indexes'> = {
 };
 
 async function listIndexes(indexes: IndexCalls, identity: Identity | null): Promise<object> {
-  const items = (await indexes.list()).filter((index) => maySee(identity, index));
-  return { items, ...(!indexes.isAvailable && { needsUpgrade: true }) };
+  return { items: (await indexes.list()).filter((index) => maySee(identity, index)) };
 }
 
 async function getIndex(indexes: IndexCalls, identity: Identity | null, name: string): Promise<IndexJson> {

@@ -19,7 +19,6 @@ export function memoryIndexes(): IndexCalls {
     return described(found);
   };
   return {
-    isAvailable: true,
     list: async () => all.map(described),
     get,
     findIdentical: async () => null,

@@ -7,7 +7,6 @@ import { peopledAccess } from '../../../database/access/memory-access.js';
 import { until } from '../../../integration/data-directory.js';
 import { heldQueries } from '../held-queries.js';
 import { problemOf, startFixture } from './http-fixture.js';
-import { memoryIndexes } from './memory-indexes.js';
 
 const PATHS = ['/api/v1/query', '/api/v1/aggregate'];
 /** What `curl -d` sends. */
@@ -115,9 +114,4 @@ test('a user sees the indexes over keys that it may read, and only an administra
   for (const init of [put('{"prefix":"orders/","fields":["a"]}'), { method: 'DELETE' }]) {
     assert.equal((await as('ann', '/same', init)).status, 403);
   }
-});
-
-test('the list of indexes says when the cluster version allows none', async (t) => {
-  const api = await startFixture(t, { indexes: { ...memoryIndexes(), isAvailable: false } });
-  assert.equal(await (await api.fetch('/api/v1/indexes')).text(), '{"items":[],"needsUpgrade":true}');
 });
