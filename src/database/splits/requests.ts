@@ -6,8 +6,8 @@ import type { Rpc } from '../../replication/peers/rpc.js';
 
 /** What an operator asks the leader of the meta group. */
 export type SplitRequest =
-  /** Does nothing if the cluster has this many partitions. Only release 0.5.0 sends `isAutomatic`. */
-  | { readonly kind: 'split'; readonly partitions: number; readonly isAutomatic?: boolean }
+  /** Does nothing if the cluster has this many partitions. */
+  | { readonly kind: 'split'; readonly partitions: number }
   /** Ends a split that has not committed. */
   | { readonly kind: 'cancel' }
   /** Turning automatic splits off also cancels an automatic split. */
@@ -37,7 +37,7 @@ export type StepRequest =
 export interface NodeReport extends NodeSplitProgress {
   /** Rises for as long as the node's copy advances. Each copy begins at 0. */
   readonly steps: number;
-  /** The partitions on this node that are large enough for a split. Absent in release 0.5.0. */
+  /** The partitions on this node that are large enough for a split. Absent if the node was not reached. */
   readonly largePartitions?: readonly number[];
 }
 

@@ -1,6 +1,5 @@
 import { CairnError, splitRefused } from '../../base/errors.js';
 import type { CopyProgress, PlannedSplitJson, SplitProgress, SplitSpace, SplitStatus } from '../../base/split-json.js';
-import { requireFeature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { every, everyOnMetaLeader, everyWhenIdle } from '../../replication/cluster/jobs.js';
 import { checkFence, RpcEndpoint, type Fenced } from '../../replication/cluster/leader-rpc.js';
@@ -107,10 +106,7 @@ export class Splits {
    * Asks the leader of the meta group, and resolves when the request is stored. The split itself runs in the
    * background. Rejects with `split_refused` or `invalid_request`. It is safe to repeat a request.
    */
-  async request(request: SplitRequest): Promise<SplitProgress> {
-    const { features } = this.#options;
-    if (request.kind === 'progress' && !features.has('splits')) return { ...this.status, nodes: [] };
-    requireFeature(features, 'splits', 'a split of the partitions');
+  request(request: SplitRequest): Promise<SplitProgress> {
     return this.#endpoint.callLeader(request);
   }
 
@@ -208,8 +204,7 @@ export class Splits {
     const cancelled = split && ({ ...split, stage: 'cancelled', problem: undefined } as const);
     switch (request.kind) {
       case 'split':
-        // Nodes of release 0.5.0 ask for automatic splits by their own rules.
-        return request.isAutomatic === true ? null : this.#withSplit(map, request.partitions);
+        return this.#withSplit(map, request.partitions);
       case 'cancel':
         if (split?.isAutomatic === true) {
           const remedy = 'turn automatic splits off to cancel it';

@@ -226,15 +226,6 @@ for (const isConfirmed of [false, true]) {
   });
 }
 
-test('the request of release 0.5.0 for an automatic split has no effect', async () => {
-  const world = await founded(3);
-  const { split } = await world.run(
-    nodesOf(world)[0]!.splits.request({ kind: 'split', partitions: 2, isAutomatic: true }),
-  );
-  assert.equal(split, null);
-  world.cluster.stopAll();
-});
-
 test('size does not split a cluster in which every node stores every key, even during a replacement', async () => {
   const large = (host: Host): void => configure(host, ALWAYS_DUE);
   const world = await founded(3, large);
