@@ -5,7 +5,6 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { Revision } from '../../base/times.js';
-import { requireFeature } from '../../base/versions.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import { Backoff } from '../../ports/backoff.js';
 import { nextTurn } from '../../ports/slice.js';
@@ -89,8 +88,7 @@ export class EtcdKeyspace {
 
   /** Throws if this cluster cannot serve the etcd API, whatever its keyspace contains. */
   requireUsable(): void {
-    const { features, settings } = this.#options;
-    requireFeature(features, 'etcd', 'the etcd API');
+    const { settings } = this.#options;
     if (!settings.role.isKnown)
       throw new CairnError(
         'unavailable',

@@ -53,7 +53,7 @@ export interface Reader {
   readonly caller?: Caller | undefined;
 }
 
-export interface RangeReadsOptions extends Pick<ClusterContext, 'engine' | 'clock' | 'features'> {
+export interface RangeReadsOptions extends Pick<ClusterContext, 'engine' | 'clock'> {
   readonly replicaReads: ReplicaReads;
   readonly memory: MemoryBudget;
 }
@@ -119,12 +119,11 @@ export class RangeReads {
     }
   }
 
-  /** After a ReadIndex round, the replica has applied all entries that a leader without the feature has written. */
+  /** After a ReadIndex round, the replica has applied all restores that a release before 0.5.0 has left unmarked. */
   async #startJournal(): Promise<void> {
     const { journal } = this.#counts;
     const { group } = this.#keyspace;
-    if (journal.isRunning || this.#isJournalStarting) return;
-    if (!group.isCurrent || !this.#options.features.has('etcd-counts')) return;
+    if (journal.isRunning || this.#isJournalStarting || !group.isCurrent) return;
     this.#isJournalStarting = true;
     const position = await this.#keyspace.position().catch(errorOrThrow);
     this.#isJournalStarting = false;

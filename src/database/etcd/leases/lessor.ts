@@ -28,7 +28,7 @@ type LessorRequest =
 
 interface LessorResponse {
   readonly revision: Revision;
-  /** The Raft term of the leader. Release 0.3.0 does not send it. */
+  /** The Raft term of the leader. */
   readonly term?: number;
   /** Both times are absent if the lease does not exist. */
   readonly ttlSeconds?: number;

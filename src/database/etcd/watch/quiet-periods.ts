@@ -92,7 +92,6 @@ export class QuietPeriods {
 
   /** Finds for each watcher the period that tells all its unsent events up to `to`. */
   async find(watchers: readonly Watcher[], to: Revision): Promise<QuietResponse['found']> {
-    if (!this.#options.features.has('etcd-quiet-periods')) return [];
     const periods = watchers.map((watcher): NamedPeriod => [nameOf(watcher), { after: watcher.after, to }]);
     return (await this.#keyspace.callLeader(ETCD_QUIET, { kind: 'find', periods }, this.#handle)).found;
   }
@@ -105,7 +104,7 @@ export class QuietPeriods {
 
   async #check(): Promise<void> {
     // After a failure, the watchers are still due at the next check.
-    if (this.#options.features.has('etcd-quiet-periods')) await this.#storeDue().catch(errorOrThrow);
+    await this.#storeDue().catch(errorOrThrow);
     this.#timer = this.#streams.size > 0 ? this.#scheduleCheck() : null;
   }
 

@@ -113,7 +113,7 @@ export class Confirmations {
 
   #usesPairs({ raft }: Group): boolean {
     const { length } = raft.configuration.voters;
-    return (length === 2 || length === 3) && !raft.repairing && this.#context.features.has('pair-reads');
+    return (length === 2 || length === 3) && !raft.repairing;
   }
 
   /** The nodes that may confirm the reads of the group; null if there are none. */

@@ -7,7 +7,6 @@
 // forwarded on its own by the router, which handles all errors and retries.
 
 import { bugPlanted } from '../../../base/mutations.js';
-import type { Features } from '../../../base/versions.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
 import { NO_MEMBER } from '../../../replication/raft/entry.js';
@@ -46,7 +45,6 @@ interface Batch {
 
 export interface RemoteGetsOptions {
   readonly map: Pick<PartitionMap, 'holdersOf'>;
-  readonly features: Features;
 }
 
 export class RemoteGets {
@@ -72,9 +70,8 @@ export class RemoteGets {
   }
 
   #open(partition: number, leaderId: string): PartitionGets | null {
-    const { map, features } = this.#options;
+    const { map } = this.#options;
     const peers = this.#peers;
-    if (!features.has('remote-gets')) return null;
     const others: RankedPeer[] = [];
     for (const nodeId of map.holdersOf(partition)) if (nodeId !== leaderId) others.push(peers.of(nodeId));
     if (others.length !== 2) return null;

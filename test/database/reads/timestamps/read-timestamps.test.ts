@@ -293,7 +293,7 @@ test('Rule single-partition-reads-close: a read is repeated without its witness 
   );
 });
 
-test('a read of one partition confirms the commit fence of a leader of release 0.4.0', async () => {
+test('a read of one partition confirms the commit fence if the leader has set one', async () => {
   const world = new World();
   await world.run(world.timestamps.take([1]));
   assert.deepEqual(
