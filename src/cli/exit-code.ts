@@ -45,13 +45,6 @@ export class CredentialsError extends Error {
 /** Nothing is stored under the key. */
 export class NotFoundError extends Error {
   override readonly name = 'NotFoundError';
-  /** The code of the problem, if a node has answered with one. */
-  readonly code: string | undefined;
-
-  constructor(message: string, code?: string) {
-    super(message);
-    this.code = code;
-  }
 }
 
 /** Ends a command that has already printed what went wrong. */

@@ -12,7 +12,7 @@ import type { QueryPageOptions } from './query-types.js';
 import { pagesOf } from './range.js';
 import type { BatchResult, Page, RawRangeItem } from './results.js';
 
-/** Has either lines or items. Nodes of older releases send items, and such a node may take over at any page. */
+/** Has either lines or items. A node sends items where lines would not fit, as for a large raw value. */
 export interface ExportPage {
   /** Whole lines of an export, each with its line feed. */
   readonly lines: Uint8Array;

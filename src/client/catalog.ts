@@ -1,14 +1,7 @@
 // Indexes and schemas. A request carries the JSON of the HTTP API, and so does its response.
 
 import type { IndexDefinitionJson, IndexJson } from '../base/query-json.js';
-import {
-  encodeRequestFrame,
-  MINOR_WITH_CATALOG,
-  MINOR_WITH_FENCED_CHANGES,
-  MINOR_WITH_SCHEMA_VERSIONS,
-  wire,
-  type RequestFields,
-} from '../encoding/codec/client-protocol.js';
+import { encodeRequestFrame, wire, type RequestFields } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import { checkedCopy, checkMembers, CALL_OPTIONS } from './check-options.js';
 import { ConflictError, DeadlineError } from './errors.js';
@@ -16,7 +9,6 @@ import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import type { CallOptions, SchemaOptions } from './options.js';
-import { isTooOld, requireProtocol } from './require-protocol.js';
 import type { SchemaChange, SchemaEntry } from './results.js';
 import type { UnaryRequest } from './unary-call.js';
 
@@ -140,7 +132,6 @@ function set<T, Kind extends keyof CatalogRequest>(
       const { epoch } = await ask<{ epoch: number }>({ action: CATALOG_EPOCH });
       return await ask({ ...fields, action: CATALOG_SET, epoch });
     } catch (error) {
-      if (isTooOld(error)) return ask({ ...fields, action: CATALOG_SET });
       // No attempt with that epoch was executed, and none can be any more.
       if (error instanceof ConflictError) return attempt();
       throw error;
@@ -152,15 +143,9 @@ function set<T, Kind extends keyof CatalogRequest>(
 function send<T>(calls: Calls, request: CatalogRequest, options: CallOptions, runsWhileClosing = false): Promise<T> {
   checkMembers(options, CALL_OPTIONS.call, 'options');
   const { action, epoch } = (request.indexes ?? request.schemas)!;
-  const isFenced = typeof epoch === 'number';
-  const minor = isFenced || action === CATALOG_EPOCH ? MINOR_WITH_FENCED_CHANGES : MINOR_WITH_CATALOG;
   const unary: UnaryRequest<T> = {
     isRead: action !== CATALOG_SET && action !== CATALOG_DELETE,
-    isUnrepeatable: !isFenced,
-    check(channel) {
-      requireProtocol(channel, minor, 'indexes and schemas in the client');
-      if (request.schemas?.schemaVersion) requireProtocol(channel, MINOR_WITH_SCHEMA_VERSIONS, 'a schema version');
-    },
+    isUnrepeatable: typeof epoch !== 'number',
     encode: (id, session) => encodeRequestFrame({ id, session, ...request }),
     decode: (response) => parseJson(wanted(response.query, response).json ?? NO_BYTES) as T,
   };

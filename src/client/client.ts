@@ -11,7 +11,7 @@ import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import * as catalog from './catalog.js';
 import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
-import { LINEARIZABLE_FIELDS, understoodBy, type ConsistencyFields } from './consistency.js';
+import { LINEARIZABLE_FIELDS, type ConsistencyFields } from './consistency.js';
 import { increment } from './counters.js';
 import { atCaller, HistoryGoneError, withNameOf } from './errors.js';
 import {
@@ -190,11 +190,9 @@ export class BinaryClient {
     decode: (response: ResponseFields) => T,
   ): Promise<T> {
     const { at = 0 } = options;
-    let sent = consistency;
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
-      check: (channel) => void (sent = understoodBy(channel, consistency)),
-      encode: (id) => encodeRequestFrame({ id, get: { key, at, ...sent } }),
+      encode: (id) => encodeRequestFrame({ id, get: { key, at, ...consistency } }),
       decode,
     });
   }

@@ -2,8 +2,7 @@
 // read in between would show the old value. So a client with `consistency: 'stale'` remembers the
 // highest revision that its writes were answered with, and each stale read demands it.
 
-import { MINOR_WITH_MIRRORS, wire, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { Channel } from './connection/channel.js';
+import { wire, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { ConsistencyOptions } from './options.js';
 
 /** The fields of a read in proto/client.proto. */
@@ -41,9 +40,4 @@ export class ReadConsistency {
     this.demand((put ?? deleted ?? txn ?? deleteUnchanged)?.revision);
     for (const { revision } of batch?.results ?? []) this.demand(revision);
   }
-}
-
-/** An older node would ignore `minRevision` and could return an outdated value, so it gets a linearizable read. */
-export function understoodBy({ server }: Channel, fields: ConsistencyFields): ConsistencyFields {
-  return fields.minRevision > 0 && (server.versionMinor ?? 0) < MINOR_WITH_MIRRORS ? LINEARIZABLE_FIELDS : fields;
 }

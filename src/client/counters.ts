@@ -21,7 +21,7 @@ export async function increment(calls: Calls, key: Key, options: IncrementOption
   }
 }
 
-/** A comparison finds out whether the key is new. Unlike an increment with a ttl, this needs no cluster version. */
+/** A comparison finds out whether the key is new. */
 export function incrementRequest(key: Uint8Array, pointer: string, by: number, ttlSeconds?: number): TxnRequest {
   const add = { increment: key, path: pointer, by, createParents: true };
   if (ttlSeconds === undefined) return { success: [add] };

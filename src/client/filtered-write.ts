@@ -5,23 +5,16 @@
 // under one session slot (see FilteredWrite in proto/client.proto).
 
 import type { FilteredWriteResult, FilteredWriteStepJson } from '../base/filtered-write-json.js';
-import {
-  encodeRequestFrame,
-  MINOR_WITH_FENCED_CHANGES,
-  MINOR_WITH_FILTERED_WRITES,
-  type RequestFields,
-} from '../encoding/codec/client-protocol.js';
+import { encodeRequestFrame, type RequestFields } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
-import type { Channel } from './connection/channel.js';
 import { CALL_OPTIONS, copyOptions } from './check-options.js';
-import { asPartial, ClientError, FilteredWriteError, unavailable } from './errors.js';
+import { asPartial, ClientError, FilteredWriteError } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
-import { isTooOld, requireProtocol } from './require-protocol.js';
 import { SessionSlots } from './session-slots.js';
 import type { UnaryRequest } from './unary-call.js';
 
@@ -49,7 +42,7 @@ class FilteredWriteRun {
   readonly #message: Message;
   /** The members of each request as JSON text. */
   readonly #members: readonly string[];
-  readonly #options: DeleteManyOptions & Pick<PatchManyOptions, 'runId'>;
+  readonly #options: DeleteManyOptions;
   #total = ZERO_TOTALS;
   /** Keys that are not counted yet may have been written. */
   #hasLostWrites = false;
@@ -71,7 +64,7 @@ class FilteredWriteRun {
       do {
         // `close` waits for the current step, but not for the whole run.
         if (this.#calls.isClosed) throw closedError();
-        cursor = await this.#calls.whileUnderWay(dryRun === true ? this.#wholeStep(cursor) : this.#step(cursor));
+        cursor = await this.#calls.whileUnderWay(dryRun === true ? this.#dryStep(cursor) : this.#step(cursor));
       } while (cursor !== undefined);
     } catch (error) {
       const isUnknown = error instanceof ClientError && error.outcome === 'unknown';
@@ -88,13 +81,7 @@ class FilteredWriteRun {
 
   /** Returns the cursor of the next step. */
   async #step(cursor: string | undefined): Promise<string | undefined> {
-    let selection: Step;
-    try {
-      selection = await this.#send(cursor, { onlySelects: true });
-    } catch (error) {
-      if (isTooOld(error)) return this.#wholeStep(cursor);
-      throw error;
-    }
+    const selection = await this.#send(cursor, { onlySelects: true });
     this.#add(selection, selection.keys.length === 0);
     if (selection.keys.length > 0) await this.#write(selection);
     return selection.cursor;
@@ -117,8 +104,8 @@ class FilteredWriteRun {
     }
   }
 
-  /** One request selects and writes. That suffices for a dry run, and is all that a node of release 0.6.0 offers. */
-  async #wholeStep(cursor: string | undefined): Promise<string | undefined> {
+  /** A dry run writes nothing, so one request for each step suffices. */
+  async #dryStep(cursor: string | undefined): Promise<string | undefined> {
     const step = await this.#send(cursor, {});
     this.#add(step);
     return step.cursor;
@@ -132,16 +119,11 @@ class FilteredWriteRun {
   }
 
   #send(cursor: string | undefined, fields: StepFields, session: RequestFields['session'] = null): Promise<Step> {
-    const { dryRun, runId } = this.#options;
     const json = Buffer.from(`{${[...this.#members, ...givenMembers({ cursor })].join()}}`, 'utf8');
-    const isDivided = fields.onlySelects === true || session !== null;
     const request: UnaryRequest<Step> = {
-      isRead: dryRun === true || fields.onlySelects === true,
+      isRead: session === null,
       followsWrites: true,
       isStoppable: true,
-      isUnrepeatable: !isDivided,
-      check:
-        session !== null || runId !== undefined ? awaitNewerNode : isDivided ? requireSelection : requireFilteredWrites,
       encode: (id) => encodeRequestFrame({ id, session, [this.#message]: { json, ...fields } }),
       decode(response, isUncertain): Step {
         const answer = wanted(response.query, response);
@@ -162,24 +144,4 @@ function failedKeys(total: FilteredWriteResult): FilteredWriteError {
   const message = `${counts}; the error's \`result\` has the counts and the failures${first.join()}`;
   const outcome = changed > 0 || total.mayHaveChangedMore ? 'unknown' : 'refused';
   return new FilteredWriteError('batch_failed', message, outcome, { extra: total });
-}
-
-function requireSelection(channel: Channel): void {
-  requireProtocol(channel, MINOR_WITH_FENCED_CHANGES, 'the selection of a step');
-}
-
-/** Selected keys and run ids come from a newer node. During a rolling upgrade, the call looks for such a node. */
-function awaitNewerNode({ endpoint, server }: Channel): void {
-  if ((server.versionMinor ?? 0) >= MINOR_WITH_FENCED_CHANGES) return;
-  throw unavailable(`${endpoint}: this node runs a release before 0.7.0, which cannot continue this run; upgrade it`);
-}
-
-function requireFilteredWrites({ endpoint, server }: Channel): void {
-  if ((server.versionMinor ?? 0) >= MINOR_WITH_FILTERED_WRITES) return;
-  const expected = 'cannot patch or delete by a filter';
-  throw new ClientError(
-    'not_implemented',
-    `${endpoint}: this node runs an older release, which ${expected}; upgrade it`,
-    'refused',
-  );
 }

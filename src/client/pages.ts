@@ -4,7 +4,6 @@
 
 import { errorOrThrow } from '../base/errors.js';
 import { clampBound, immediateSuccessor } from '../base/key-ranges.js';
-import { MINOR_WITH_AFTER } from '../encoding/codec/client-protocol.js';
 import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.js';
 import type { Calls } from './calls.js';
 import { checkMembers, CALL_OPTIONS } from './check-options.js';
@@ -14,7 +13,6 @@ import type { CountOptions, RangePageOptions } from './options.js';
 import type { QueryPageOptions } from './query-types.js';
 import { ask, givenMembers, queryMembers, readQueryPage } from './query.js';
 import { boundsOf, pagesOf } from './range.js';
-import { requireProtocol } from './require-protocol.js';
 import type { Page, RawRangeItem } from './results.js';
 
 const DEFAULT_PAGE_ITEMS = 100;
@@ -57,8 +55,6 @@ function remainingKeys(options: RangePageOptions): CountOptions {
 export async function queryPage(calls: Calls, options: QueryPageOptions): Promise<Page<RawRangeItem>> {
   const selection = queryMembers(options, CALL_OPTIONS.queryPage);
   const members = [...selection, ...givenMembers({ limit: options.limit, after: options.after ?? null })];
-  const { json, stalenessMs } = await ask(calls, 'FIND', members, options, (channel) =>
-    requireProtocol(channel, MINOR_WITH_AFTER, 'a page of a query'),
-  );
+  const { json, stalenessMs } = await ask(calls, 'FIND', members, options);
   return { ...readQueryPage(json), ...(stalenessMs > 0 && { stalenessMs }) };
 }

@@ -4,10 +4,9 @@
 import { CairnError } from '../base/errors.js';
 import { prefixRange } from '../base/key-ranges.js';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
-import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/client-protocol.js';
+import { encodeRequestFrame, wire } from '../encoding/codec/client-protocol.js';
 import { JsonScanner } from '../encoding/codec/json-scan.js';
 import type { Calls } from './calls.js';
-import type { Channel } from './connection/channel.js';
 import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
 import { ClientError } from './errors.js';
 import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
@@ -16,7 +15,6 @@ import { exactJson, filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import type { CallOptions } from './options.js';
 import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.js';
-import { requireProtocol } from './require-protocol.js';
 import type { RangeItem, RawRangeItem } from './results.js';
 
 const SPACE = 0x20;
@@ -129,13 +127,7 @@ export function callOptionsOf(calls: Calls, options: SelectionOptions): CallOpti
   return { deadlineMs, ...(signal && { signal }) };
 }
 
-export async function ask(
-  calls: Calls,
-  kind: Kind,
-  members: Members,
-  options: SelectionOptions,
-  check = requireQueries,
-): Promise<QueryAnswer> {
+export async function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<QueryAnswer> {
   const text = `{${members.join()}}`;
   const { onWarning } = options;
   const json = Buffer.from(text, 'utf8');
@@ -144,7 +136,6 @@ export async function ask(
   const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), scan.route, {
     isRead: true,
     isStoppable: true,
-    check,
     encode: (id) => encodeRequestFrame({ id, query }),
     decode: (response) => {
       const answer = wanted(response.query, response);
@@ -161,11 +152,6 @@ function warningsOf(json: Uint8Array): readonly string[] {
   // Few answers have warnings, and the search saves parsing the other answers twice.
   if (!Buffer.from(json.buffer, json.byteOffset, json.length).includes('"warnings":')) return [];
   return (parseJson(json) as Pick<ExplanationJson, 'warnings'>).warnings ?? [];
-}
-
-/** An earlier node would ignore the filter of a watch, and send every change. */
-export function requireQueries(channel: Channel): void {
-  requireProtocol(channel, MINOR_WITH_QUERIES, 'queries and filters');
 }
 
 export interface QueryPage {

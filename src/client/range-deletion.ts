@@ -57,8 +57,6 @@ class RangeDeletion {
   readonly #deleteKey: DeleteKey;
   /** A given revision may come from a write to any partition, whose clock may be ahead. */
   readonly #everywhere: boolean;
-  /** False for an earlier release, and below cluster version 7. */
-  #takesPages = true;
   /** The versions above `upTo` that this client has written before the call. */
   #missed: KeyVersion[] = [];
   /** The keys that this client has written after the call, but at or below `upTo`. */
@@ -131,13 +129,7 @@ class RangeDeletion {
   }
 
   async #deleteUpTo(upTo: number, items: readonly WireItem[]): Promise<void> {
-    if (items.length === 0 || (this.#takesPages && (await this.#deleteTogether(upTo, items)))) return;
-    this.#takesPages = false;
-    await allEnded(items.map((item) => this.#deleteOne(item)));
-  }
-
-  /** Resolves with false if the node does not take the request. */
-  async #deleteTogether(upTo: number, items: readonly WireItem[]): Promise<boolean> {
+    if (items.length === 0) return;
     const deleteUnchanged = { keys: items.map(keyOf), upTo };
     try {
       const deleted = await this.#calls.unary(this.#call, this.#calls.pool, {
@@ -151,11 +143,9 @@ class RangeDeletion {
         },
       });
       this.deleted += deleted;
-      return true;
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
       this.mayHaveDeletedMore ||= error.outcome === 'unknown';
-      if (error.code === 'not_implemented') return false;
       this.deleted += Number(error.extra['deleted'] ?? 0);
       throw error;
     }

@@ -71,7 +71,7 @@ export interface ListEntry {
 export interface TxnAnswer<Result> {
   /** True if all comparisons held and `success` was executed. False if `failure` was executed. */
   readonly succeeded: boolean;
-  /** The position in `compare` of a comparison that was false. Nodes before 0.8.0 do not report it. */
+  /** The position in `compare` of a comparison that was false. */
   readonly failedCompare?: number;
   /** The revision of all changes, or the revision that was read if nothing changed. */
   readonly revision: number;

@@ -1,6 +1,5 @@
 import { ALL_KEYS, disjoint } from '../base/key-ranges.js';
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
-import { ClientError } from './errors.js';
 import { NO_BYTES, wanted } from './fields.js';
 import type { CallOptions } from './options.js';
 import type { Channels } from './connection/pool.js';
@@ -11,23 +10,18 @@ const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
 
 export async function readRights(calls: Calls, options: CallOptions, route: Channels = calls.pool): Promise<Rights> {
   if (!mayHaveUser(route)) return ALL_RIGHTS;
-  try {
-    return await calls.unary(options, route, {
-      isRead: true,
-      encode: (id) => encodeRequestFrame({ id, rights: {} }),
-      decode: (response) => {
-        const { write, admin } = wanted(response.rights, response);
-        const ranges = (write ?? []).map(({ startKey, endKey }) => ({
-          startKey: startKey ?? NO_BYTES,
-          endKey: endKey?.length ? endKey : null,
-        }));
-        return { write: disjoint(ranges), isAdmin: admin ?? false };
-      },
-    });
-  } catch (error) {
-    if (error instanceof ClientError && error.code === 'not_implemented') return ALL_RIGHTS;
-    throw error;
-  }
+  return calls.unary(options, route, {
+    isRead: true,
+    encode: (id) => encodeRequestFrame({ id, rights: {} }),
+    decode: (response) => {
+      const { write, admin } = wanted(response.rights, response);
+      const ranges = (write ?? []).map(({ startKey, endKey }) => ({
+        startKey: startKey ?? NO_BYTES,
+        endKey: endKey?.length ? endKey : null,
+      }));
+      return { write: disjoint(ranges), isAdmin: admin ?? false };
+    },
+  });
 }
 
 /**

@@ -1,10 +1,5 @@
 import type { WriteName } from '../encoding/codec/client-hot-codec.js';
-import {
-  MINOR_WITHOUT_SESSIONS,
-  type ResponseFields,
-  encodeRequestFrame,
-  errorFromWire,
-} from '../encoding/codec/client-protocol.js';
+import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import type { Clock } from '../ports/clock.js';
 import type { Call, Channel } from './connection/channel.js';
 import { DeadlineQueue, type Deadline, type Expiring } from './deadline-queue.js';
@@ -52,7 +47,10 @@ export interface UnaryRequest<T> {
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
   readonly isUnrepeatable?: boolean;
-  /** Throws a ClientError if this node can't take the request. After an UnavailableError, other nodes are tried. */
+  /**
+   * Throws a ClientError if this node can't take the request, as when `channel.server.versionMinor` is too low for a
+   * field that the node would skip. After an UnavailableError, other nodes are tried.
+   */
   readonly check?: (channel: Channel) => void;
   /** The errors of those parts of the request that have failed, if a response can report that. */
   readonly errorsIn?: (value: T) => readonly ClientError[];
@@ -99,8 +97,6 @@ export class UnaryCall<T> implements Call, Expiring {
   #lastError: ClientError | null = null;
   /** The session slot of a write, by which a node recognises a retry. */
   readonly #slot: NamedWrite | null;
-  /** The last attempt was sent with the session slot. */
-  #wasSentWithSlot = false;
   /** An earlier attempt may have been executed, or may still be. */
   #isUncertain = false;
   /** Their responses still count, because a node keeps no large result for a retry. */
@@ -151,7 +147,7 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   encode(id: number): Uint8Array {
-    const frame = this.#request.encode(id, this.#wasSentWithSlot ? this.#slot : null);
+    const frame = this.#request.encode(id, this.#slot);
     this.#frameBytes = frame.length;
     return frame;
   }
@@ -165,7 +161,7 @@ export class UnaryCall<T> implements Call, Expiring {
       this.#request.onError?.(error);
       if (channel?.isOutdated(error, this.#startedMs) === true) this.#resend(error);
       else if (error.outcome === 'not_executed') this.#refused(error, channel);
-      else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#retryUncertain(error);
+      else if (this.#slot !== null && mayHelpToRepeat(error)) this.#retryUncertain(error);
       else if (error.extra['wasAnswered'] === true) this.#wasExecuted(error);
       else this.#fail(error);
     } else {
@@ -210,7 +206,7 @@ export class UnaryCall<T> implements Call, Expiring {
     const outcome = executed === 'no' || this.#request.isRead ? 'not_executed' : 'unknown';
     const error = new UnavailableError('unavailable', `the connection was lost: ${cause.message}`, outcome, { cause });
     if (outcome === 'not_executed') this.#resend(error);
-    else if (this.#wasSentWithSlot) this.#retryUncertain(error);
+    else if (this.#slot !== null) this.#retryUncertain(error);
     else this.#fail(error);
   }
 
@@ -219,7 +215,7 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   get isRepeatable(): boolean {
-    return (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
+    return (this.#request.isRead || this.#slot !== null) && this.#attempts < this.#limits.maxAttempts;
   }
 
   /** A connection that is newer than the call is unlikely to be dead. A large request may still be on its way. */
@@ -296,11 +292,6 @@ export class UnaryCall<T> implements Call, Expiring {
   #send(channel: Channel): void {
     const { place } = this.#request;
     if (place?.order.mustWait(place, this.#pool, channel, this) === true) return;
-    this.#wasSentWithSlot = this.#slot !== null && (channel.server.versionMinor ?? 0) > MINOR_WITHOUT_SESSIONS;
-    if (this.#isUncertain && !this.#wasSentWithSlot) {
-      this.#fail(this.#lastError);
-      return;
-    }
     try {
       this.#request.check?.(channel);
       this.#hasSentRetry ||= this.#isUncertain;
@@ -400,7 +391,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #abandon(channel: Channel, id: number): void {
     // A node must not repeat a write that nobody waits for (rule abandoned-writes-are-dropped).
-    if (this.#request.isStoppable || this.#wasSentWithSlot)
+    if (this.#request.isStoppable || this.#slot !== null)
       channel.tell(encodeRequestFrame({ id, rangeStop: { rangeId: id } }));
     channel.abandon(id);
   }

@@ -13,7 +13,6 @@ import { filterText } from './filter-text.js';
 import { keyedResult } from './keyed-result.js';
 import type { WatchOptions } from './options.js';
 import type { FilteredWatchOptions } from './query-types.js';
-import { requireQueries } from './query.js';
 import { rangePages } from './range.js';
 import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
@@ -192,7 +191,6 @@ async function* watchParts(
       }
       if (hasBegun) limit.startAgain();
       channel = pool.ready ?? (await limit.waitFor(pool.connect()));
-      if (request.filter !== null) requireQueries(channel);
       received.left?.throwIfAborted();
       const { left } = pool.cluster;
       // Waking the reader for every heartbeat would be most of the cost of thousands of idle watches.

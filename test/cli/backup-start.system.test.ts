@@ -76,30 +76,19 @@ test('when the nodes have no keys for S3, start says that it is not this shell t
   assert.match(err, /^error: the nodes have no credentials for S3\. .* credentials of your shell/);
 });
 
-test("a profile's addressing style goes only to a cluster whose version has it", async (t) => {
-  let clusterVersion: number | undefined;
-  let maySeeStatus = true;
+test("a profile's addressing style goes to the cluster", async (t) => {
   let sent: Promise<unknown> | undefined;
   const management = createServer((request, response) => {
-    if (request.method === 'PUT') sent = json(request);
-    if (request.method === 'GET' && !maySeeStatus) response.writeHead(403).end('{"code":"forbidden","detail":"no"}');
-    else response.end(JSON.stringify({ clusterVersion, address: PLACE, state: 'starting' }));
+    sent = json(request);
+    response.end(JSON.stringify({ address: PLACE, state: 'starting' }));
   });
   await once(management.listen(0, '127.0.0.1'), 'listening');
   t.after(() => management.close());
   const config = path.join(temporaryDirectory(t), 'config');
   fs.writeFileSync(config, '[default]\nendpoint_url = https://store.example\ns3 =\n  addressing_style = virtual\n');
   const words = ['backup', 'start', PLACE, '--management', `127.0.0.1:${(management.address() as AddressInfo).port}`];
-  // Release 0.1.1 reports no version.
-  for (clusterVersion of [undefined, 5, 6]) {
-    const { code, err } = await runCli(words, '', { HOME: '/nonexistent', AWS_CONFIG_FILE: config });
-    assert.equal(code, 0, err);
-    assert.equal(((await sent) as { addressing?: string }).addressing, clusterVersion === 6 ? 'virtual' : undefined);
-    assert.equal(err.includes('addressing_style = virtual is ignored'), clusterVersion !== 6);
-  }
-  maySeeStatus = false;
   const { code, err } = await runCli(words, '', { HOME: '/nonexistent', AWS_CONFIG_FILE: config });
-  assert.equal(code, 0, `the right "backup" suffices: ${err}`);
+  assert.equal(code, 0, err);
   assert.equal(((await sent) as { addressing?: string }).addressing, 'virtual');
 });
 

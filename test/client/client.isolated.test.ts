@@ -277,21 +277,12 @@ test('deleteRange deletes what was there when it began, also over lost connectio
   assert.deepEqual([(await client.deleteRange({ prefix: '' })).deleted, (await client.count()).count], [3, 0]);
 });
 
-test('deleteRange deletes key by key where pages are not taken, and counts a page that fails in part', async (t) => {
+test('deleteRange counts a page that fails in part', async (t) => {
   const { server, service } = await startServer(t);
   const client = clientFor(t, server.port);
-  const names = Array.from({ length: 1010 }, (_, i) => `k:${i}`);
-  await client.batch([...names, 'other'].map((put) => ({ put, value: 1 })));
-  const write = service.write.bind(service);
-  let error = new CairnError('not_implemented', 'needs version 7');
-  let pages = 0;
-  service.write = (command, done) => {
-    if (command.kind !== 'deleteUnchanged') return write(command, done);
-    pages++;
-    setImmediate(() => done(error));
-  };
-  assert.deepEqual([(await client.deleteRange({ prefix: 'k:' })).deleted, pages], [1010, 1]);
-  error = new CairnError('disk_full', 'no space', { extra: { deleted: 1 } });
+  await client.put('a', 1);
+  const error = new CairnError('disk_full', 'no space', { extra: { deleted: 1 } });
+  service.write = (_, done) => void setImmediate(() => done(error));
   const told: number[] = [];
   await assert.rejects(client.deleteRange({ prefix: '', onProgress: (n) => told.push(n) }), { code: 'disk_full' });
   assert.deepEqual(told, [1]);

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
-import type { Channel } from '../../src/client/connection/channel.js';
-import { LINEARIZABLE_FIELDS, understoodBy } from '../../src/client/consistency.js';
 import { CairnClient, ConflictError, InvalidRequestError, MirrorError } from '../../src/client/index.js';
 import type { ClientOptions } from '../../src/client/options.js';
 import type { ReadOptions } from '../../src/database/reads/scan.js';
@@ -97,14 +95,6 @@ test('transactions and range deletions of a stale client read linearizably', asy
     () => client.deleteRange({ prefix: 'a' }),
   ];
   for (const call of calls) assert.deepEqual(new Set(await readsOf(call)), new Set(['linearizable']));
-});
-
-test('a node that would ignore the demand is asked for a linearizable read', () => {
-  const node = (versionMinor: number): Channel => ({ server: { versionMinor } }) as Channel;
-  const [demanding, plain] = [7, 0].map((minRevision) => ({ consistency: 1, minRevision }) as const);
-  assert.equal(understoodBy(node(9), demanding!), LINEARIZABLE_FIELDS);
-  assert.equal(understoodBy(node(9), plain!), plain);
-  assert.equal(understoodBy(node(10), demanding!), demanding);
 });
 
 test('the refusals of a mirror are a MirrorError, and are not repeated', async (t) => {

@@ -33,8 +33,6 @@ test('deleteRange reports the outcome unknown when its first page has been delet
     await outcomeOf({ deleteUnchanged: [errorResponse('overloaded', { deleted: 3 }), overloaded] }),
     'unknown',
   );
-  const keyByKey = [errorResponse('forbidden'), ...FULL_PAGE.map(() => errorResponse('internal'))];
-  assert.equal(await outcomeOf({ deleteUnchanged: [errorResponse('not_implemented')], delete: keyByKey }), 'unknown');
 });
 
 test('deleteRange keeps the outcome of its error while it has deleted nothing', async () => {

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import net from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import { CairnClient, QueryError, type ClientOptions, type QueryOptions } from '../../src/client/index.js';
-import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../src/encoding/codec/client-protocol.js';
 import { startServer } from '../server/api/binary/harness.js';
 import { heldQueries } from '../server/api/held-queries.js';
-import { afterwards, until } from '../integration/data-directory.js';
+import { until } from '../integration/data-directory.js';
 import { WatchedNode } from '../server/node/watched-node.js';
 import { proxy } from './proxy.js';
 
@@ -137,14 +134,4 @@ test('an answer that is no page is an error, and not the end of the items', asyn
     (await held.next()).resolve(text);
     await refused;
   }
-});
-
-test('a node of an earlier release gets no query, and the error names the remedy', async (t) => {
-  const hello = encodeResponseFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 7 } });
-  const old = net.createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.write(hello)));
-  await once(old.listen(0, '127.0.0.1'), 'listening');
-  afterwards(t, () => old.close());
-  const cairn = clientOf(t, (old.address() as net.AddressInfo).port);
-  const refusal = { code: 'not_implemented', message: /it speaks protocol 1\.7\); .*cairn cluster upgrade/ };
-  await assert.rejects(all(cairn.query({ prefix: '' })), refusal);
 });

@@ -55,6 +55,8 @@ export class ScriptedCluster {
   readonly maps = new Map<string, NonNullable<ResponseFields['clusterMap']>>();
   /** The open connections, with the node of each. */
   readonly connections = new Map<Connection, string>();
+  /** The release that a node reports. */
+  readonly releases = new Map<string, string>();
   helloCount = 0;
   /** The node that has received the last of `requests`. */
   lastNode = '';
@@ -122,7 +124,8 @@ export class ScriptedCluster {
     if (request.hello) {
       this.helloCount++;
       const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
-      return { hello: { magic: PROTOCOL_MAGIC, ...version, nodeId, hasUser: true, maxInFlight: 1024 } };
+      const serverVersion = this.releases.get(nodeId) ?? null;
+      return { hello: { magic: PROTOCOL_MAGIC, ...version, serverVersion, nodeId, hasUser: true, maxInFlight: 1024 } };
     }
     if (request.clusterMap) {
       return {

@@ -78,10 +78,9 @@ test('feeds in the console', { skip: NO_BROWSER }, async (t) => {
     await named.waitFor({ state: 'detached' });
   });
 
-  await t.test('the page says what to do without --feed-allow and before an upgrade', async () => {
-    await page.route('**/feeds', (route) => route.fulfill({ json: { items: [], allowed: [], needsUpgrade: true } }));
+  await t.test('the page says what to do without --feed-allow', async () => {
+    await page.route('**/feeds', (route) => route.fulfill({ json: { items: [], allowed: [] } }));
     await page.reload();
-    await page.getByText('cairn cluster upgrade').waitFor();
     await page.getByText('cairn serve --feed-allow').waitFor();
     assert.equal(await button('New feed').getAttribute('aria-disabled'), 'true');
     await page.unrouteAll({ behavior: 'wait' });

@@ -1,7 +1,9 @@
+import type { ClusterStatus } from '../../base/cluster-json.js';
 import type { Violation } from '../../base/errors.js';
 import { hostName, isLoopback } from '../../base/host-name.js';
+import { OLDEST_RELEASE, requireRelease } from '../../base/old-release.js';
 import { AuthError, ConflictError, MirrorError } from '../../client/errors.js';
-import type { Call } from '../../client/management/calls.js';
+import { getCluster, type Call } from '../../client/management/calls.js';
 import { currentToken, fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
@@ -39,6 +41,9 @@ interface Problem {
 /** A node has no credentials for S3. */
 export class MissingS3CredentialsError extends UsageError {}
 
+/** The port has no such route: it is another port, or its node is too old or lacks a plugin. */
+export class MissingRouteError extends Error {}
+
 /** Sends a call. `init` replaces parts of the request. Rejects with the error text of the node. */
 export async function callHttp(node: NodePort, { path, ...call }: Call, init: RequestInit = {}): Promise<Response> {
   const { address, port, timeoutMs, token, hint = '', hasPassword = false, mayOmitToken = false } = node;
@@ -59,7 +64,21 @@ export async function callHttp(node: NodePort, { path, ...call }: Call, init: Re
   });
   if (response.ok) return response;
   if (response.status === 401 && token !== undefined && isOpen) throw needsTls(address);
-  throw await errorOf(response);
+  const error = await errorOf(response);
+  const lacksRoute = error instanceof MissingRouteError || response.status === 405;
+  if (lacksRoute && path !== getCluster.path) await checkRelease(node);
+  throw error;
+}
+
+/**
+ * Rejects if the node is too old. Only its status has its release, so a command that needs no status asks only after
+ * a failure. An HTTP port has no status, and the user may lack the right to read it.
+ */
+export async function checkRelease(node: NodePort): Promise<void> {
+  const status = await callHttp(node, getCluster)
+    .then((response) => response.json() as Promise<Partial<ClusterStatus>>)
+    .catch(() => null);
+  requireRelease(node.address, status?.nodes?.[0]?.version);
 }
 
 /** Whether others on the network could read the request, because the user has forgotten --tls-ca. */
@@ -95,7 +114,9 @@ export async function errorOf(response: Response): Promise<Error> {
   const { status } = response;
   const { code = '' } = answer;
   if (status === 401 || status === 403) return new AuthError(code, text, 'refused');
-  if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text, code);
+  if (code === 'route_not_found')
+    return new MissingRouteError(`${text}; check the port, and that the node runs release ${OLDEST_RELEASE} or later`);
+  if (status === 404 && code.endsWith('_not_found')) return new NotFoundError(text);
   if (REFUSED_CHANGES.has(code)) return new ConflictError(code, text, 'refused');
   if (MIRROR_CODES.has(code)) return new MirrorError(code, text, 'refused');
   if (status === 503 || status === 429) return new NotServingError(text);

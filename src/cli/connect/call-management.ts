@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
-import type { FeedListJson } from '../../base/feed-json.js';
+import type { ClusterStatus } from '../../base/cluster-json.js';
+import { requireRelease } from '../../base/old-release.js';
 import { parseJsonText } from '../../base/parse-json.js';
 import { AuthError } from '../../client/errors.js';
-import { getHistoryWindow, listFeeds, type Call } from '../../client/management/calls.js';
-import { NotFoundError, UsageError } from '../exit-code.js';
+import { getCluster, getHistoryWindow, type Call } from '../../client/management/calls.js';
+import { UsageError } from '../exit-code.js';
 import { callHttp, type NodePort } from './call-http.js';
 import {
   addOutputOption,
@@ -25,7 +26,6 @@ export type HttpPort = PortOptions & { readonly http: string };
 export type ManagementOptions = OutputOptions & ManagementPort;
 
 export const MANAGEMENT_PORT = 'a management port';
-export const UPGRADE_REMEDY = 'start every node with this release, then run `cairn cluster upgrade`';
 
 interface ManagementDefaults {
   readonly output?: OutputFormat;
@@ -84,16 +84,11 @@ export async function callHttpPort<Json>(options: HttpPort, call: Call<Json>, in
   return (await fetchAnswer(httpPort(options), call, init)).json;
 }
 
-/** The node or its cluster lacks a feature, usually because it runs an earlier release. */
-export class UnsupportedError extends Error {
-  override readonly name = 'UnsupportedError';
-}
-
-/** Turns a 404 into an UnsupportedError, for a call that gets no 404 from a node that has its route. */
-export function requireRoute<T>(response: Promise<T>, message: string): Promise<T> {
-  return response.catch((error: unknown) => {
-    throw error instanceof NotFoundError ? new UnsupportedError(message, { cause: error }) : error;
-  });
+/** Rejects if the node is too old. */
+export async function fetchCluster(options: ManagementPort): Promise<ClusterStatus> {
+  const status = await callManagement(options, getCluster);
+  requireRelease(options.management, status.nodes[0]?.version);
+  return status;
 }
 
 /**
@@ -110,20 +105,6 @@ export function requireAdmin<T>(status: Promise<T>, change: string): Promise<T> 
 
 export function isForbidden(error: unknown): boolean {
   return error instanceof AuthError && error.code === 'forbidden';
-}
-
-/** Lists, creates or deletes indexes. */
-export function callIndexes<Json>(port: HttpPort, call: Call<Json>): Promise<Json> {
-  const problem = 'this node runs an earlier release without indexes';
-  return requireRoute(callHttpPort(port, call), `${port.http}: ${problem}; ${UPGRADE_REMEDY}`);
-}
-
-export function fetchFeeds(port: ManagementPort): Promise<Answer<FeedListJson>> {
-  const problem = 'this node runs an earlier release without feeds';
-  return requireRoute(
-    fetchAnswer(managementPort(port), listFeeds),
-    `${port.management}: ${problem}; ${UPGRADE_REMEDY}`,
-  );
 }
 
 /** Rejects the names '', '.' and '..'. A URL loses such a segment, so the call would reach another route. */

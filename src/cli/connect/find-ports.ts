@@ -6,6 +6,7 @@
  * token. The host always comes from the URL, so a response can't direct a token to another host.
  */
 import { setTimeout as after } from 'node:timers/promises';
+import { isOldRelease, oldRelease } from '../../base/old-release.js';
 import type { PortName } from '../../server/api/operations/data-calls.js';
 import type { PortsAnswer } from '../../server/api/operations/ports.js';
 import { errorOf, reasonOf } from './call-http.js';
@@ -27,11 +28,8 @@ interface Search {
   readonly signal: AbortSignal;
 }
 
-/** A node of release 0.1.1 does not tell its cluster, and its ports are assumed. */
-type ReportedPorts = Omit<PortsAnswer, 'clusterId'> & { readonly clusterId: string | null };
-type Found = FoundNode & Pick<ReportedPorts, 'clusterId' | 'ready'>;
+type Found = FoundNode & Pick<PortsAnswer, 'clusterId' | 'ready'>;
 
-const DEFAULT_PORTS = { http: 8080, management: 8081, client: 9090 } as const;
 const FLAGS = { http: '--http', management: '--management', client: '--endpoints' } as const;
 const HIGHEST_PORT = 65_535;
 const MAX_WAIT_MS = 5000;
@@ -43,7 +41,7 @@ const WHERE_URLS_COME_FROM =
 
 /**
  * The nodes that answer, at least one: those that are ready first, else in the order of `urls`.
- * Rejects with a NotServingError or a UsageError.
+ * Rejects with a NotServingError, a UsageError, or the error for a node that is too old.
  */
 export async function findNodes(
   urls: readonly URL[],
@@ -67,9 +65,12 @@ export async function findNodes(
   if (found.length === 0) {
     const errors = results.filter((result) => result instanceof Error);
     const lines = [...errors.map(messageOf), WHERE_URLS_COME_FROM];
-    throw errors.find((error) => error instanceof UsageError) ?? new NotServingError(lines.join('\n'));
+    throw (
+      errors.find((error) => error instanceof UsageError || isOldRelease(error)) ??
+      new NotServingError(lines.join('\n'))
+    );
   }
-  const clusters = new Set(found.flatMap(({ clusterId }) => clusterId ?? []));
+  const clusters = new Set(found.map(({ clusterId }) => clusterId));
   if (clusters.size > 1) {
     throw new UsageError(`the URLs belong to different clusters: ${[...clusters].join(' and ')}`);
   }
@@ -78,7 +79,7 @@ export async function findNodes(
 
 async function findNode(url: URL, wanted: readonly PortName[], search: Search): Promise<Found> {
   const reported = await ask(url, search).catch((error: unknown) => {
-    if (error instanceof UsageError) throw error;
+    if (error instanceof UsageError || isOldRelease(error)) throw error;
     const reason = reasonOf(error, 'the HTTP port or the management port of a node', search.timeoutMs);
     throw new NotServingError(`${url.origin}: ${reason.replace('need --tls-ca', 'need https:// and --tls-ca')}`);
   });
@@ -92,14 +93,15 @@ async function findNode(url: URL, wanted: readonly PortName[], search: Search): 
   return { addresses, isMapped, clusterId: reported.clusterId, ready: reported.ready };
 }
 
-async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<ReportedPorts> {
+async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<PortsAnswer> {
   const timeout = AbortSignal.timeout(timeoutMs);
   try {
     const answer = await fetchNode(new URL('/api/v1/ports', url), { signal: AbortSignal.any([signal, timeout]) }, tls);
     if (answer.status === 403) throw new UsageError(`${url.origin}: ${(await errorOf(answer)).message}`);
-    const body = (await answer.json().catch(() => null)) as (PortsAnswer & { code?: string; detail?: string }) | null;
+    const body = (await answer.json().catch(() => null)) as (PortsAnswer & { code?: string }) | null;
     if (answer.ok && typeof body?.clusterId === 'string' && body.ports instanceof Object) return body;
-    if (body?.code === 'route_not_found') return assumed(url, answer.headers, body.detail ?? '');
+    // Every later release has this route.
+    if (body?.code === 'route_not_found') throw oldRelease(url.origin, '0.1.x');
     throw new Error(`the server is not a Cairn node: it answers with status ${answer.status}`);
   } catch (error) {
     throw timeout.aborted ? timeout.reason : error;
@@ -107,21 +109,10 @@ async function ask(url: URL, { tls, timeoutMs, signal }: Search): Promise<Report
 }
 
 /**
- * Release 0.1.1 does not tell its ports, so they are assumed to be as far apart as the default
- * ones. A 404 of its management port lists /readyz.
- */
-function assumed(url: URL, headers: Headers, detail: string): ReportedPorts {
-  const port = detail.includes('/readyz') ? 'management' : 'http';
-  const shift = portOf(url) - DEFAULT_PORTS[port];
-  const ports = Object.fromEntries(Object.entries(DEFAULT_PORTS).map(([name, usual]) => [name, usual + shift]));
-  return { nodeId: headers.get('x-cairn-node') ?? '', clusterId: null, ready: true, port, ports };
-}
-
-/**
  * Tries the port that is mapped as the URL's is (18080 for 8080, so 19090 for 9090), then the
  * node's own number.
  */
-async function findPort(url: URL, name: PortName, reported: ReportedPorts, search: Search): Promise<string> {
+async function findPort(url: URL, name: PortName, reported: PortsAnswer, search: Search): Promise<string> {
   const own = reported.ports[name];
   if (own === undefined) throw new NotServingError(`${url.origin}: the node is starting`);
   const shifted = own + portOf(url) - (reported.ports[reported.port] ?? 0);
@@ -133,46 +124,37 @@ async function findPort(url: URL, name: PortName, reported: ReportedPorts, searc
       if (name === 'client') return await checkClientPort(address, reported, search);
       return await checkManagementPort(new URL(`${url.protocol}//${address}`), reported, search);
     } catch (error) {
+      if (isOldRelease(error)) throw error;
       reasons.push(`${address}: ${reasonOf(error, `a ${name} port`, search.timeoutMs)}`);
     }
   }
-  const cause =
-    reported.clusterId === null
-      ? 'The node runs an earlier release, which does not report its ports'
-      : `The node listens on port ${own}${name === 'management' ? ', on 127.0.0.1 unless it has --management-host' : ''}`;
+  const cause = `The node listens on port ${own}${name === 'management' ? ', on 127.0.0.1 unless it has --management-host' : ''}`;
   const remedy = `pass a reachable address with ${FLAGS[name]}, which \`cairn context set\` also accepts`;
   throw new NotServingError(
     [`${url.origin} answers, but its ${name} port was not found`, ...reasons, `${cause}; ${remedy}`].join('\n  '),
   );
 }
 
-async function checkManagementPort(url: URL, reported: ReportedPorts, search: Search): Promise<string> {
+async function checkManagementPort(url: URL, reported: PortsAnswer, search: Search): Promise<string> {
   const other = await ask(url, search);
   if (other.port !== 'management') throw new Error('this is an HTTP port, not a management port');
-  const isSame =
-    reported.clusterId === null ? other.nodeId === reported.nodeId : other.clusterId === reported.clusterId;
-  if (!isSame) throw new Error('this address belongs to a node of another cluster than the one in the URL');
+  if (other.clusterId !== reported.clusterId)
+    throw new Error('this address belongs to a node of another cluster than the one in the URL');
   return url.origin;
 }
 
-async function checkClientPort(address: string, reported: ReportedPorts, { tls, timeoutMs }: Search): Promise<string> {
+async function checkClientPort(address: string, reported: PortsAnswer, { tls, timeoutMs }: Search): Promise<string> {
   const { AuthError, CairnClient } = await import('../../client/index.js');
   const options = { clientName: 'cairn-cli', connectTimeoutMs: timeoutMs, routing: false };
   const client = new CairnClient({ endpoints: [address], ...clientTls(tls), ...options });
   try {
     const { clusterId } = await client.connect().catch((error: unknown) => {
       if (error instanceof AuthError) return { clusterId: error.extra['clusterId'] };
+      if (isOldRelease(error)) throw error;
       throw new Error((error as Error).message.replace(`${address} can't be reached: `, ''));
     });
-    if (reported.clusterId !== null && clusterId !== reported.clusterId)
+    if (clusterId !== reported.clusterId)
       throw new Error('this address belongs to a node of another cluster than the one in the URL');
-    // Without TLS an assumed port is trusted with a token only where a command without --url would
-    // send it too.
-    if (clusterId === undefined && tls.tlsCa === undefined && reported.ports.client !== DEFAULT_PORTS.client) {
-      throw new Error(
-        'the node at that address requires a token, but does not identify its cluster, so the token was not sent',
-      );
-    }
     return address;
   } finally {
     await client.close();

@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { requireRelease } from '../../base/old-release.js';
 import { HotResponseReader } from '../../encoding/codec/client-hot-codec.js';
 import {
   CONNECTION_ID,
@@ -473,7 +474,8 @@ export class Channel {
 }
 
 /**
- * The node's answer to a hello; null while it is not complete. Throws the error that the node sent.
+ * The node's answer to a hello; null while it is not complete. Throws the error that the node sent, and refuses a node
+ * that is too old.
  */
 function readHello(splitter: FrameSplitter, chunk: Uint8Array, endpoint: string): ServerHello | null {
   let response: ResponseFields;
@@ -493,5 +495,6 @@ function readHello(splitter: FrameSplitter, chunk: Uint8Array, endpoint: string)
         `found ${response.body ?? 'something else'}`,
     );
   }
+  requireRelease(endpoint, response.hello.serverVersion);
   return response.hello;
 }

@@ -4,7 +4,7 @@
 import { backOffMs } from '../../ports/backoff.js';
 import type { Channel } from './channel.js';
 import type { ClientPorts } from '../client-ports.js';
-import { askForMap, hasMap, knowsAllLeaders, NOT_NEEDED, type MapAnswer } from './failover.js';
+import { askForMap, knowsAllLeaders, NOT_NEEDED, type MapAnswer } from './failover.js';
 import type { Endpoint } from './first-channel.js';
 import type { EndpointPool } from './pool.js';
 
@@ -83,7 +83,7 @@ export class EndpointReturn {
  * partition while its replica catches up, and gets would wait for that replica.
  */
 async function canServe(channel: Channel): Promise<boolean> {
-  if (!channel.usable || !hasMap(channel)) return false;
+  if (!channel.usable) return false;
   const map = await new Promise<MapAnswer | null>((resolve) => askForMap(channel, resolve));
   if (map?.nodes?.some(({ nodeId }) => nodeId === channel.server.nodeId) !== true) return false;
   return knowsAllLeaders(map) && (map.voters ?? []).every(({ nodes }) => nodes?.length);

@@ -24,8 +24,6 @@ const SPARE_IDLE_MS = 30_000;
 const SEARCH_PAUSE_MS = { shortest: 100, longest: 30_000 };
 /** A node that wakes from a stall lacks a leader for a moment. It gets this long to execute its unrepeated writes. */
 const WAKE_MS = 2000;
-/** Nodes before protocol version 1.2 have no map. */
-const MINOR_WITH_MAP = 2;
 export const NOT_NEEDED = new Error('the connection is no longer needed');
 
 /** The connections that a client with routing has beside its pool. */
@@ -57,7 +55,7 @@ export class Failover {
 
   examine(channel: Channel): void {
     const hasAlternative = channel.server.hasPeers === true || !this.#pool.addresses.isOnly;
-    if (!hasAlternative || !hasMap(channel) || this.#examined.has(channel)) return;
+    if (!hasAlternative || this.#examined.has(channel)) return;
     this.#examined.add(channel);
     void this.#untilVerdict(channel);
   }
@@ -126,7 +124,7 @@ export class Failover {
   /** The pool's own connection is the first choice, because it costs nothing. */
   #witnessFor(suspect: Channel): Channel | null {
     const witness = [this.#spare?.channel, this.#pool.ready].find(
-      (each) => each?.usable === true && isPeerOf(suspect.server, each.server) && hasMap(each),
+      (each) => each?.usable === true && isPeerOf(suspect.server, each.server),
     );
     if (!witness) this.#connect(suspect);
     else if (witness === this.#spare?.channel) this.#keepSpare();
@@ -210,8 +208,4 @@ function isBetter(map: MapAnswer, { server }: Channel, own: MapRequest): boolean
 
 export function knowsAllLeaders({ leaders, unreachable }: MapAnswer): boolean {
   return (leaders ?? []).every((leader) => leader > 0 && unreachable?.includes(leader) !== true);
-}
-
-export function hasMap({ server }: Channel): boolean {
-  return (server.versionMinor ?? 0) >= MINOR_WITH_MAP;
 }

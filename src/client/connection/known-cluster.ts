@@ -33,11 +33,9 @@ export class KnownCluster {
   /** Whether two nodes serve the same data, as a source and its mirrors do. */
   isSame(known: ServerHello, server: ServerHello): boolean {
     const hasSameId = known.clusterId === server.clusterId;
-    // A node of an earlier release does not say whether it is a promoted standby.
-    if (!known.store || !server.store) return hasSameId || !this.isRequired;
     // A cluster that is rebuilt at the same addresses has the same id, but another first revision.
-    if (known.store.beganAt && server.store.beganAt && known.store.beganAt !== server.store.beganAt) return false;
-    return hasSameId || known.store.isMirrored === true || server.store.isMirrored === true;
+    if (known.store?.beganAt && server.store?.beganAt && known.store.beganAt !== server.store.beganAt) return false;
+    return hasSameId || known.store?.isMirrored === true || server.store?.isMirrored === true;
   }
 
   /** A node that refuses the token names only the id of its cluster, or nothing. */

@@ -89,8 +89,6 @@ export class Leaders {
     const channel = route?.ready;
     if (!route || !channel) return;
     this.#askedMs = nowMs;
-    // Nodes before protocol version 1.2 do not know this request.
-    if ((channel.server.versionMinor ?? 0) < 2) return;
     this.#isAsking = true;
     const request = {
       isRead: true,
@@ -146,7 +144,7 @@ export class Leaders {
     this.#others.addresses.learn(names.map((name) => ({ ...name, learnedIn: clusterId })));
     this.#partitions = (map.leaders ?? []).map((position, partition) => {
       const leader = listed[position - 1];
-      const voters = [...new Set(votersOf(map, partition))].flatMap((voter) => listed[voter - 1] ?? []);
+      const voters = [...new Set(map.voters?.[partition]?.nodes)].flatMap((voter) => listed[voter - 1] ?? []);
       return leader ? new ReplicaSet(leader, voters) : null;
     });
     const isSame = this.#partitions.every((each, i) => each?.leader === formerPartitions[i]?.leader);
@@ -160,12 +158,6 @@ export class Leaders {
     };
     return new NodeRoute(node, this.#options, this.#ports, this.#others, onRefused);
   }
-}
-
-/** Returns positions in the map's `nodes`. Protocol 1.12 names the voters only if one node leads all partitions. */
-function votersOf({ voters, leaders, followers }: MapAnswer, partition: number): readonly number[] {
-  if (voters?.length) return voters[partition]?.nodes ?? [];
-  return followers?.length && leaders?.every((leader) => leader === leaders[0]) ? [leaders[0]!, ...followers] : [];
 }
 
 function textOf({ clusterId, nodeId, host, port }: NodeName): string {

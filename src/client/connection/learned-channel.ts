@@ -12,7 +12,7 @@ export function connectWithin(clusterId: string | undefined, options: ChannelOpt
   let cancelCause: Error | null = null;
   const channel = clusterIdOf(attempt).then((found) => {
     if (cancelCause !== null) throw cancelCause;
-    if (found !== undefined && found !== clusterId) {
+    if (found !== clusterId) {
       throw new CairnError('unavailable', 'the address of this former member belongs to another cluster');
     }
     attempt = Channel.connect(options);
@@ -21,7 +21,6 @@ export function connectWithin(clusterId: string | undefined, options: ChannelOpt
   return { channel, cancel: (cause) => attempt.cancel((cancelCause = cause)) };
 }
 
-/** Resolves with undefined for a node before 0.2.0 that requires a token, because its error lacks the id. */
 async function clusterIdOf(probe: Connecting): Promise<unknown> {
   try {
     const channel = await probe.channel;
@@ -30,7 +29,7 @@ async function clusterIdOf(probe: Connecting): Promise<unknown> {
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
     const clusterId = error.extra?.['clusterId'];
-    if (clusterId === undefined && error.code !== 'unauthenticated') throw error;
+    if (clusterId === undefined) throw error;
     return clusterId;
   }
 }

@@ -66,10 +66,8 @@ export class ReplicaSet {
     const endpointId = endpoints.ready?.server.nodeId;
     const endpoint = this.#voters.find(({ route }) => route.name.nodeId === endpointId);
     const node = this.#withFewestScans(endpoint ?? this.leader, key);
-    // During an upgrade, an older node may not know a request that the endpoint serves.
-    const staysAtEndpoint = node === endpoint || protocolOf(node.route) < protocolOf(endpoints);
     return {
-      route: staysAtEndpoint ? endpoints : node.route,
+      route: node === endpoint ? endpoints : node.route,
       waitFor: (page) => {
         node.scanCount++;
         return page.finally(() => node.scanCount--);
@@ -91,8 +89,4 @@ export class ReplicaSet {
   #alternativesTo(preferred: ReplicaNode): Alternative[] {
     return this.#voters.filter((node) => node !== preferred).map((node) => node.alternativeTo(preferred.route));
   }
-}
-
-function protocolOf({ ready }: Channels): number {
-  return ready?.server.versionMinor ?? 0;
 }

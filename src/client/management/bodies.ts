@@ -151,7 +151,6 @@ export interface Backup extends SseSettings {
   readonly restorableUntil?: string | null;
   readonly copiedKeys?: number;
   readonly trouble?: string | null;
-  /** Release 0.1.1 does not send this member. */
   readonly endpoint?: string;
   readonly keep?: string;
   readonly baseEverySeconds?: number;

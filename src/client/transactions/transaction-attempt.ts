@@ -61,7 +61,7 @@ export interface AttemptPlan {
   readonly isLast: boolean;
 }
 
-/** The key or the range that has changed. A node before 0.8.0 does not say which. */
+/** The key or the range that has changed. Both are absent if the history is gone. */
 export interface Conflict {
   readonly key?: Uint8Array | undefined;
   readonly range?: KeyRange;

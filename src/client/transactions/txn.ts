@@ -1,7 +1,5 @@
 import {
   encodeRequestFrame,
-  MINOR_WITH_EXPIRING_INCREMENTS,
-  MINOR_WITH_RANGE_COMPARES,
   wire,
   type RequestFields,
   type ResponseFields,
@@ -23,7 +21,6 @@ import {
   type TxnRangeCompare,
   type TxnRequest,
 } from '../options.js';
-import { requireProtocol } from '../require-protocol.js';
 import type { RawTxnResult, TxnAnswer, TxnResult } from '../results.js';
 import type { UnaryRequest } from '../unary-call.js';
 import type { OrderedWrite } from '../write-order.js';
@@ -62,13 +59,7 @@ export function sendTxn(
       const executed = answer === undefined ? operations : ((answer.succeeded ? txn.success : txn.failure) ?? []);
       return executed.flatMap(storedKeyOf).map((key) => ({ key, revision: answer?.revision ?? 0 }));
     },
-    check: (channel) => {
-      if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
-        requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');
-      }
-      if (txn.compare?.some(({ unchanged }) => unchanged)) {
-        requireProtocol(channel, MINOR_WITH_RANGE_COMPARES, 'a transaction that depends on a range');
-      }
+    check: () => {
       const problem = longListProblem([txn.compare, txn.success, txn.failure].map((list) => list?.length ?? 0));
       if (problem !== null) throw clientError(problem);
     },

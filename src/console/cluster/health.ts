@@ -15,8 +15,6 @@ import { redundancyProblem } from '../../client/management/redundancy.js';
 import { partitionsHave } from '../../client/management/split-text.js';
 import { capitalized, count } from '../parts/text.js';
 
-/** The cluster version of release 0.1.1, whose nodes report none. */
-const UNREPORTED_VERSION = 5;
 /** The health sentence is a heading, so it counts the nodes if their names are longer than this. */
 const MAX_NAMES_LENGTH = 40;
 
@@ -39,9 +37,9 @@ export interface NodeState {
   readonly highestVersion: number | null;
   readonly startedAtMs: number | null;
   readonly sizeBytes: number | null;
-  /** Null when it does not answer, or runs a release without encryption. */
+  /** Null when it does not answer. */
   readonly encryption: EncryptionStatus | null;
-  /** Null if the node does not respond, or runs a release before 0.4.0. */
+  /** Null if the node does not respond. */
   readonly integrity: IntegrityJson | null;
   readonly problems: readonly NodeProblem[];
   /** Null while the cluster has no map. */
@@ -127,7 +125,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
         lag: itself === undefined ? null : Math.max(0, ...partitions.map(({ lags }) => lags.get(id) ?? 0)),
         roundTripMs: seen?.roundTripMs ?? null,
         version: itself?.version ?? null,
-        highestVersion: itself === undefined ? null : (itself.highestVersion ?? UNREPORTED_VERSION),
+        highestVersion: itself?.highestVersion ?? null,
         startedAtMs: itself?.startedAt === undefined ? null : Date.parse(itself.startedAt),
         sizeBytes: itself?.sizeBytes ?? null,
         encryption: itself?.encryption ?? null,
@@ -139,7 +137,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
   return {
     asked: own.nodeId,
     clusterId: own.clusterId,
-    clusterVersion: Math.max(...items.map(({ clusterVersion }) => clusterVersion ?? UNREPORTED_VERSION)),
+    clusterVersion: Math.max(...items.flatMap(({ clusterVersion }) => clusterVersion ?? [])),
     nodes,
     partitions,
     waiting: own.members?.waiting ?? 0,

@@ -82,8 +82,8 @@ export function IntegrityTable({ nodes }: { readonly nodes: readonly NodeState[]
   );
 }
 
-function lastVerified({ state, integrity }: NodeState, nowMs: number): string {
-  if (integrity === null) return state === 'no answer' ? '–' : 'needs release 0.4.0';
+function lastVerified({ integrity }: NodeState, nowMs: number): string {
+  if (integrity === null) return '–';
   const { verification, verifiedAt } = integrity;
   if (verification?.state === 'running')
     return `verifying: ${verification.checkedTables} of ${count(verification.totalTables, 'table')}`;

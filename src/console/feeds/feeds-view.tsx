@@ -67,27 +67,15 @@ export function FeedsView(): JSX.Element {
   );
 }
 
-function whyNoFeed({ needsUpgrade, allowed }: FeedList): string | null {
-  if (needsUpgrade) return 'Feeds need a newer cluster version';
+function whyNoFeed({ allowed }: FeedList): string | null {
   return allowed.length === 0 ? 'This node was started without --feed-allow' : null;
 }
 
 /** What has to happen before there can be a feed. */
 function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
-  const { items, allowed, needsUpgrade } = list;
+  const { items, allowed } = list;
   return (
     <>
-      {needsUpgrade && (
-        <Card name="feed-upgrade" title="Feeds need a newer cluster version">
-          <div class="card-body">
-            <Code text="cairn cluster upgrade" />
-            <p>
-              Start every node with this release first. After you run this command, no node can go back to an earlier
-              release.
-            </p>
-          </div>
-        </Card>
-      )}
       {allowed.length === 0 && (
         <Card name="feed-allow" title="This node allows no sinks">
           <div class="card-body">

@@ -11,12 +11,6 @@ const list = poller<IndexList>((signal) => send(calls.listIndexes, { signal }), 
 
 export const { error: indexesError, follow: followIndexes, refresh: readIndexesAgain } = list;
 export const currentIndexes = computed(() => list.value.value?.items ?? null);
-/** Why the cluster can't have an index, or null. */
-export const indexesBlocked = computed(() =>
-  list.value.value?.needsUpgrade === true
-    ? 'Indexes need a newer cluster version. Start every node with this release, then run “cairn cluster upgrade”'
-    : null,
-);
 
 function pauseMs(error: unknown): number {
   const isBuilding = currentIndexes.peek()?.some(({ state }) => state === 'building') === true;

@@ -10,13 +10,13 @@ import { visible } from '../parts/text.js';
 import { pathListText } from '../query/paths.js';
 import { addressOf } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
-import { currentIndexes, followIndexes, indexesBlocked, indexesError, readIndexesAgain } from './current-indexes.js';
+import { currentIndexes, followIndexes, indexesError, readIndexesAgain } from './current-indexes.js';
 import { DeleteIndexDialog, NewIndexDialog } from './index-dialogs.js';
 import { IndexState } from './index-state.js';
 
 export function IndexesView(): JSX.Element {
   const [dialog, setDialog] = useState<'new' | IndexJson | null>(null);
-  const blocked = useBlocked('admin') ?? indexesBlocked.value;
+  const blocked = useBlocked('admin');
   const close = (): void => setDialog(null);
   useEffect(followIndexes, []);
   return (
@@ -37,7 +37,6 @@ export function IndexesView(): JSX.Element {
               A <a href={addressOf({ view: 'query' })}>query</a> needs none. Its plan suggests an index where one would
               help.
             </p>
-            {indexesBlocked.value !== null && <p class="warning">{indexesBlocked.value}.</p>}
           </Empty>
         }
         blocked={blocked}

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import { QUERY_PATHS, readExplanation, suggestedIndexOf } from '../api/queries.js';
-import { currentIndexes, indexesBlocked } from '../indexes/current-indexes.js';
+import { currentIndexes } from '../indexes/current-indexes.js';
 import { NewIndexDialog } from '../indexes/index-dialogs.js';
 import { IndexState } from '../indexes/index-state.js';
 import { Button } from '../parts/button.js';
@@ -23,7 +23,7 @@ interface PlanCardProps {
 /** `explain` is asked beside the query, so a query that is slow or was cancelled has a plan too. */
 export function PlanCard({ form, run, onAgain }: PlanCardProps): JSX.Element | null {
   const [proposal, setProposal] = useState<IndexDefinitionJson | null>(null);
-  const blocked = useBlocked('admin') ?? indexesBlocked.value;
+  const blocked = useBlocked('admin');
   const indexes = currentIndexes.value ?? [];
   const states = indexes.map(({ name, state }) => `${name} ${state}`).join();
   const { value: explained, error } = useLoaded(

@@ -8,26 +8,6 @@ import { cairn } from './generated/client.js';
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
 export const PROTOCOL_MINOR = 17;
-/** The last minor version whose nodes ignore sessions, and therefore do not deduplicate retried writes. */
-export const MINOR_WITHOUT_SESSIONS = 4;
-/** The first minor version that supports queries and filtered watches. */
-export const MINOR_WITH_QUERIES = 9;
-/** The first minor version that supports `min_revision`. */
-export const MINOR_WITH_MIRRORS = 10;
-/** The first minor version with patches and deletes by a filter. */
-export const MINOR_WITH_FILTERED_WRITES = 11;
-/** The first minor version with `after` in a query. */
-export const MINOR_WITH_AFTER = 12;
-/** The first minor version with `expiring_increment` in a transaction. */
-export const MINOR_WITH_EXPIRING_INCREMENTS = 12;
-/** The first minor version with requests about indexes and schemas. */
-export const MINOR_WITH_CATALOG = 12;
-/** The first minor version in which changes by a filter and changes of the catalog are safe to repeat. */
-export const MINOR_WITH_FENCED_CHANGES = 14;
-/** An earlier node would reject the comparison of a range as malformed. */
-export const MINOR_WITH_RANGE_COMPARES = 15;
-/** An earlier node would ignore `schema_version`, and replace a newer schema. */
-export const MINOR_WITH_SCHEMA_VERSIONS = 15;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 /** A batch of 10,000 puts has up to 80,000 fields. */

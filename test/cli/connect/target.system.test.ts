@@ -88,14 +88,6 @@ test('a port that belongs to another cluster gets neither the command nor the to
   assert.deepEqual([other.tokens, node.tokens], [[], []]);
 });
 
-test('the management port of release 0.1.1 is looked for behind its HTTP port', async (t) => {
-  const port = await localPort(2);
-  const { url } = await mock(t, () => ({ code: 'route_not_found', detail: 'keys are under /api/v1/kv/' }), 404, port);
-  const next = await mock(t, () => ({ code: 'route_not_found', detail: 'there are /livez, /readyz' }), 404, port + 1);
-  await runCli(['user', 'list', '--url', url], '', { CAIRN_TOKEN: 'secret' });
-  assert.deepEqual(next.tokens, ['secret']);
-});
-
 test('a wrong URL is wrong usage, and a password in it is not shown', async () => {
   for (const url of ['', 'ftp://localhost', 'localhost', 'http://localhost:1/api', 'http://ann:secret@localhost:1']) {
     const { code, err } = await runCli(['count', '--url', url]);

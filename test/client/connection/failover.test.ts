@@ -86,21 +86,22 @@ test('endpoints that are all unavailable are asked in turn, with pauses, until t
   assert.ok(attempts.some((error) => error instanceof UnavailableError && error.outcome === 'not_executed'));
 });
 
-test('Rule timeout-means-unknown: when the connection is lost a read goes to the next endpoint, a write stays unknown', async (t) => {
+test('Rule timeout-means-unknown: when the connection is lost a read goes to the next endpoint, a write without retries stays unknown', async (t) => {
   const { server, service } = await startServer(t);
   const dying = (): Promise<number> => silentNode(t, (socket) => socket.destroy());
   assert.equal(await clientOf(t, [await dying(), server.port]).get('a'), null);
-  const client = clientOf(t, [await dying(), server.port]);
+  const client = clientOf(t, [await dying(), server.port], { maxAttempts: 1 });
   await assert.rejects(client.put('a', 1), (error) => error instanceof UnavailableError && error.outcome === 'unknown');
   assert.equal(service.tryGet(Buffer.from('a'), 0, 1), 'absent');
   await client.put('b', 1);
 });
 
-test('Rule timeout-means-unknown: a node that hangs is given up: a read goes on elsewhere, a write is unknown before its deadline', async (t) => {
+test('Rule timeout-means-unknown: a node that hangs is given up: a read goes on elsewhere, a write without retries is unknown before its deadline', async (t) => {
   const { server, service } = await startServer(t);
   const hanging = await silentNode(t);
-  const client = clientOf(t, [hanging, server.port], { silenceMs: 20, deadlineMs: 60_000 });
-  const [read, write] = await Promise.allSettled([client.get('a'), client.put('a', 1)]);
+  const connect = (maxAttempts: number): CairnClient =>
+    clientOf(t, [hanging, server.port], { silenceMs: 20, deadlineMs: 60_000, maxAttempts });
+  const [read, write] = await Promise.allSettled([connect(3).get('a'), connect(1).put('a', 1)]);
   assert.deepEqual(read, { status: 'fulfilled', value: null });
   assert.ok(
     write.status === 'rejected' && write.reason instanceof UnavailableError && write.reason.outcome === 'unknown',

@@ -49,7 +49,7 @@ class World {
     connectTimeoutMs: 5000,
   });
   readonly client: BinaryClient;
-  map: NonNullable<ResponseFields['clusterMap']> = { leaders: [1], followers: [2, 3] };
+  map: NonNullable<ResponseFields['clusterMap']> = { leaders: [1], voters: [{ nodes: [1, 2, 3] }] };
   readOne = GET;
   tags = TAGS;
   connections = 0;
@@ -58,7 +58,6 @@ class World {
   #reads = 0;
   /** The nodes that need another time than GET_MS for a get. */
   readonly getMs = new Map<string, number>();
-  readonly older = new Set<string>();
   readonly refusing = new Set<string>();
   /** Includes probes. */
   receivedGets = 0;
@@ -121,7 +120,7 @@ class World {
   }
 
   #answer(nodeId: string, { hello, clusterMap, get, put, range, query }: Request): ResponseFields {
-    const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: this.older.has(nodeId) ? 11 : PROTOCOL_MINOR };
+    const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
     if (hello) return { hello: { magic: PROTOCOL_MAGIC, ...version, nodeId, clusterId: 'cluster' } };
     if (clusterMap) {
       return { clusterMap: { nodes: NODES.map((host) => ({ nodeId: host, host, port: PORT })), ...this.map } };
@@ -194,15 +193,15 @@ test('a client that may not retry reads from the leader', async () => {
 test('gets go only to the leader and the followers of the current map', async () => {
   const world = new World();
   await world.readers();
-  world.map = { leaders: [2], followers: [3] };
+  world.map = { leaders: [2], voters: [{ nodes: [2, 3] }] };
   await world.scheduler.runFor(2000);
   await world.readers();
   assert.deepEqual(await world.readers(), ['n2', 'n3']);
 });
 
-test('followers get no reads if several nodes lead and the map names no voters', async () => {
+test('followers get no reads if the map names no voters', async () => {
   const world = new World();
-  world.map = { leaders: [1, 2], followers: [3] };
+  world.map = { leaders: [1, 2] };
   assert.ok(!(await world.readers()).includes('n3'));
 });
 
@@ -293,12 +292,6 @@ test('occasional parallel scans cause few probes, which count against a rate lim
     await world.scheduler.runFor(150);
   }
   assert.ok(world.receivedGets <= 8, `${world.receivedGets} probes`);
-});
-
-test('scans stay at the endpoint if the leader has an older release', async () => {
-  const world = Object.assign(new World().place([2, 3]), { readOne: RANGE });
-  world.older.add('n2');
-  assert.deepEqual((await world.read(1)).slice(1), [0, 0]);
 });
 
 test('scans that wait for their consumers cause no probes', async () => {

@@ -148,12 +148,10 @@ test('a partition shows how many entries a follower that does not answer has mis
 });
 
 test('the advice on an upgrade names the next step', () => {
-  /** `highest` lacks the nodes of release 0.1.1, which report no versions. */
   const advice = (clusterVersion: number, highest: Record<string, number>, silent: string[] = []): string | null => {
     const { items, unreachable } = views({ silent });
     const reporting = items.map((item): ClusterStatus => {
-      const highestVersion = highest[item.nodeId];
-      if (highestVersion === undefined) return item;
+      const highestVersion = highest[item.nodeId] ?? clusterVersion;
       return { ...item, clusterVersion, nodes: item.nodes.with(0, { ...item.nodes[0]!, highestVersion }) };
     });
     return upgradeAdvice(clusterState({ items: reporting, unreachable }));

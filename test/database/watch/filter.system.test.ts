@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import net from 'node:net';
 import { test } from 'node:test';
 import { QueryError, type FilteredWatchEvent } from '../../../src/client/index.js';
-import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../../src/encoding/codec/client-protocol.js';
 import { COSTLY_PATTERN, irregularText } from '../../encoding/json/costly-pattern.js';
 import { EventReader } from '../../server/api/http/event-reader.js';
 import { runCli } from '../../cli/run-cli.js';
@@ -121,19 +118,4 @@ test('a wrong filter is refused, and one that is too slow for a value ends the w
   await assert.rejects(client.watch({ ...slow, since: revision - 1 }).next(), error);
   await assert.rejects(client.watch({ ...slow, initial: true }).next(), error);
   await node.untilWatches(0);
-});
-
-test('the client sends no filter to a node of an earlier release, which would ignore it', async (t) => {
-  const hello = { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 7, nodeId: 'n1', clusterId: 'c' };
-  const server = net.createServer((socket) => {
-    socket.on('error', () => undefined).once('data', () => socket.write(encodeResponseFrame({ id: 1, hello })));
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.after(() => server.close());
-  const endpoints = [`127.0.0.1:${(server.address() as net.AddressInfo).port}`];
-  const client = node.client(t, { endpoints, routing: false });
-  for (const initial of [false, true]) {
-    const error = { code: 'not_implemented', message: /it speaks protocol 1\.7/ };
-    await assert.rejects(client.watch({ prefix: '', filter: OPEN, initial }).next(), error);
-  }
 });

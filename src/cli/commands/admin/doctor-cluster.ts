@@ -1,12 +1,14 @@
 import type { ZoneStatus, ZoneWarning } from '../../../base/cluster-json.js';
 import type { FeedJson } from '../../../base/feed-json.js';
 import { AuthError } from '../../../client/errors.js';
+import { isOldRelease } from '../../../base/old-release.js';
 import * as calls from '../../../client/management/calls.js';
 import { problemsOf } from '../../../client/management/node-problems.js';
 import { redundancyProblem } from '../../../client/management/redundancy.js';
 import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
 import { plainByDefault } from '../../../streams/backup/backup-keys.js';
-import { callManagement, fetchFeeds, UnsupportedError, type ManagementPort } from '../../connect/call-management.js';
+import { MissingRouteError } from '../../connect/call-http.js';
+import { callManagement, type ManagementPort } from '../../connect/call-management.js';
 import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';
 import { troubleText } from '../feeds/print-feeds.js';
 import { fetchOverview } from './cluster/fetch-status.js';
@@ -59,10 +61,8 @@ export async function clusterFindings(call: ManagementPort): Promise<Finding[]> 
 }
 
 function versionFinding(overview: Overview): Finding {
-  const check = VERSION_CHECK;
-  const state = upgradeState(overview);
-  if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
-  return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
+  const { step, sentence } = upgradeState(overview);
+  return { check: VERSION_CHECK, status: step === 'done' ? 'ok' : 'warn', detail: sentence };
 }
 
 function outageFindings({ nodes, withoutLeader }: Overview): Finding[] {
@@ -127,12 +127,13 @@ async function backupFindings(call: ManagementPort): Promise<Finding[]> {
 /** A warning for each feed that is lost, failing or far behind. A cluster without feeds has no finding. */
 async function feedFindings(call: ManagementPort): Promise<Finding[]> {
   try {
-    return findingsOf((await fetchFeeds(call)).json.items);
+    return findingsOf((await callManagement(call, calls.listFeeds)).items);
   } catch (error) {
     if (error instanceof AuthError && error.code === 'forbidden')
       return [{ check: 'feeds', status: 'ok', detail: 'not checked: this user lacks the feeds right' }];
     // The check of the cluster version reports a node that is old, is unreachable or requires a token.
-    if ([UnsupportedError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
+    if (isOldRelease(error)) return [];
+    if ([MissingRouteError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
     return [{ check: 'feeds', status: 'warn', detail: messageOf(error) }];
   }
 }
@@ -152,7 +153,7 @@ function needsAttention({ state, error, lagSeconds }: FeedJson): boolean {
 }
 
 function remedyOf({ name, state, sink, error }: FeedJson): string {
-  // The error may have the remedy already. The errors of earlier releases do not.
+  // The error may have the remedy already.
   if (error?.includes('cairn feed resume')) return '';
   if (state === 'lost' && sink.type === 'files')
     return `. \`cairn feed resume ${name} --since now\` skips the gap; then copy its keys with \`cairn export\``;

@@ -7,6 +7,7 @@ import { redundancyWithout } from '../../../client/management/redundancy.js';
 import {
   addManagementOptions,
   callManagement,
+  fetchCluster,
   requireAdmin,
   type ManagementOptions,
 } from '../../connect/call-management.js';
@@ -40,7 +41,7 @@ Examples:
   const add = (name: string, description: string): Command =>
     addManagementOptions(node.command(name).description(description)).setOptionValue('mayOmitToken', true);
   add('list', 'show nodes, their states, weights and zones').action(async (options: Options) => {
-    const { members } = await callManagement(options, calls.getCluster);
+    const { members } = await fetchCluster(options);
     if (members === null)
       throw new NotServingError(
         'the cluster is still forming: its initial nodes have not all reached each other yet; ' +
@@ -59,7 +60,7 @@ Examples:
   add('drain <node>', 'move all data to other nodes; the node stays a member')
     .option('-y, --yes', YES_HELP)
     .action(async (id: string, options: Options) => {
-      const status = await requireAdmin(callManagement(options, calls.getCluster), 'draining a node');
+      const status = await requireAdmin(fetchCluster(options), 'draining a node');
       await confirmCopies(terminal, options, status, 'Drain', [id]);
       await change(terminal, options, { id, state: 'draining' });
     });
@@ -93,7 +94,7 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
 }
 
 async function remove(terminal: Terminal, options: Options, given: readonly string[]): Promise<void> {
-  const status = await requireAdmin(callManagement(options, calls.getCluster), 'removing a node');
+  const status = await requireAdmin(fetchCluster(options), 'removing a node');
   const { nodeId, members } = status;
   let nodes: readonly MemberEntry[] = members?.nodes ?? [];
   const isMember = (id: string): boolean => nodes.some((node) => node.id === id);
@@ -114,7 +115,7 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
     while (ids.some(isMember)) {
       await after(POLL_MS);
       try {
-        const current = await callManagement(options, calls.getCluster);
+        const current = await fetchCluster(options);
         nodes = current.members!.nodes;
         throwIfCancelled(current.members!, ids, leavingEpochs);
         const awaited = awaitedByRemoval(current, ids.filter(isMember));
@@ -160,7 +161,6 @@ export async function confirmCopies(
   const staying = active.filter((id) => !ids.includes(id));
   // The cluster rejects an unknown name and its last active node, with a better message.
   if (ids.some((id) => !nodes.some((node) => node.id === id)) || (active.length === 1 && staying.length === 0)) return;
-  // An earlier release does not report its replication factor.
   const factor = redundancy?.replicationFactor ?? Math.max(1, ...status.partitions.map(({ voters }) => voters.length));
   const down = status.nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id);
   const running = nodes.filter(({ id }) => !down.includes(id));

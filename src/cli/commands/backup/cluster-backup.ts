@@ -2,17 +2,11 @@ import path from 'node:path';
 import type { Command } from 'commander';
 import { parseKeyId } from '../../../base/key-id.js';
 import { sseText } from '../../../base/s3-encryption.js';
-import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 import type { Backup } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
 import { MissingS3CredentialsError } from '../../connect/call-http.js';
-import {
-  addManagementOptions,
-  callManagement,
-  isForbidden,
-  type ManagementOptions,
-} from '../../connect/call-management.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
@@ -38,8 +32,6 @@ type StartOptions = ManagementOptions &
 
 /** The start has this long to reach a distant store, retries included. */
 const START_MS = 30_000;
-/** Releases up to 0.3.0 report missing S3 credentials only in text. The second text is that of release 0.1.1. */
-const OLD_MISSING_CREDENTIALS = /expected credentials for S3|credentials.* found no access key id/;
 
 /** Commands about the backup that the cluster itself keeps up to date. */
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
@@ -98,7 +90,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
   // A node has another working directory.
   const address = /^[a-z0-9]+:\/\//i.test(target) ? target : path.resolve(target);
   const location = locationForNodes(terminal, address, options);
-  const addressing = options.s3Addressing ?? (await styleOfProfile(terminal, options, location.addressing));
+  const addressing = options.s3Addressing ?? location.addressing;
   const wanted = { address, keep, baseEvery, key, ...location, addressing, accessKeyId, secretAccessKey };
   const status = await callManagement(options, calls.startBackup({ ...wanted, ...sseOf(options) })).catch(
     explainMissingCredentials,
@@ -111,8 +103,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
 
 /** Explains that the nodes lack credentials. The node's own error reads as if it were about the user's shell. */
 function explainMissingCredentials(error: unknown): never {
-  if (!(error instanceof Error)) throw error;
-  if (!(error instanceof MissingS3CredentialsError) && !OLD_MISSING_CREDENTIALS.test(error.message)) throw error;
+  if (!(error instanceof MissingS3CredentialsError)) throw error;
   error.message = [
     'the nodes have no credentials for S3. The nodes write the backup themselves, ' +
       'and do not receive the AWS credentials of your shell.',
@@ -121,26 +112,6 @@ function explainMissingCredentials(error: unknown): never {
     `A node says: ${error.message}`,
   ].join('\n  ');
   throw error;
-}
-
-/** Cluster version 5 rejects an addressing style, so the style of the AWS profile is not sent to it. */
-async function styleOfProfile(
-  terminal: Terminal,
-  call: ManagementOptions,
-  style?: string,
-): Promise<string | undefined> {
-  if (style === undefined) return undefined;
-  try {
-    const { clusterVersion } = await callManagement(call, calls.getCluster);
-    if (featuresOf(clusterVersion ?? LOWEST_VERSION).has('backup-profiles')) return style;
-  } catch (error) {
-    // The status needs the right `metrics`, which a user who starts a backup need not have.
-    if (isForbidden(error)) return style;
-    throw error;
-  }
-  if (style !== 'path')
-    warn(terminal, `the AWS setting addressing_style = ${style} is ignored until you run \`cairn cluster upgrade\``);
-  return undefined;
 }
 
 async function show(terminal: Terminal, { output }: ManagementOptions, status: Backup): Promise<void> {

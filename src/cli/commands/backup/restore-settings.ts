@@ -11,17 +11,14 @@ import type { PastIndex, PastSettings } from '../../../streams/backup/restore/pa
 import { ConflictError, MirrorError } from '../../../client/errors.js';
 import {
   callHttpPort,
-  callIndexes,
   callManagement,
   fetchAnswer,
   httpPort,
-  UnsupportedError,
-  UPGRADE_REMEDY,
   type HttpPort,
   type ManagementPort,
 } from '../../connect/call-management.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
-import { messageOf, NotFoundError, UsageError } from '../../exit-code.js';
+import { messageOf, UsageError } from '../../exit-code.js';
 import { membersOf } from '../transfer/import/json-members.js';
 
 export interface SettingsOptions extends ConnectionOptions {
@@ -49,18 +46,9 @@ export async function checkSchemaChange(options: SettingsOptions): Promise<void>
 
 /** Rejects if the management port belongs to a mirror. `what` names the settings to restore. */
 export async function checkIsSource(options: SettingsOptions, what: string): Promise<void> {
-  try {
-    const { role } = await callManagement(options, calls.getMirror);
-    if (role !== 'source')
-      throw new MirrorError(
-        'read_only',
-        `this cluster is a mirror, so ${what} must be restored at its source`,
-        'refused',
-      );
-  } catch (error) {
-    // A release without this route has no mirrors.
-    if (!(error instanceof NotFoundError)) throw error;
-  }
+  const { role } = await callManagement(options, calls.getMirror);
+  if (role === 'source') return;
+  throw new MirrorError('read_only', `this cluster is a mirror, so ${what} must be restored at its source`, 'refused');
 }
 
 /**
@@ -188,14 +176,7 @@ export async function setOtherSettings({ others }: PastSettings, options: Settin
 
 /** Returns the indexes that the cluster lacks. Rejects before anything is written if one can't be created. */
 export async function missingIndexes(past: readonly PastIndex[], port: HttpPort): Promise<PastIndex[]> {
-  const { items, needsUpgrade } = await callIndexes(port, calls.listIndexes).catch((error: unknown) => {
-    throw error instanceof UnsupportedError ? new UnsupportedError(`${error.message}. ${WITHOUT_INDEXES}`) : error;
-  });
-  if (needsUpgrade === true) {
-    throw new UnsupportedError(
-      `the backup has indexes, which need cluster version 8: ${UPGRADE_REMEDY}. ${WITHOUT_INDEXES}`,
-    );
-  }
+  const { items } = await callHttpPort(port, calls.listIndexes);
   // The nodes validate with the same function, which ignores ids.
   let all: readonly IndexDefinition[] = items.map((index) => ({ ...index, id: 0 }));
   return past.filter(({ name, prefix, fields }) => {
@@ -217,5 +198,5 @@ export async function missingIndexes(past: readonly PastIndex[], port: HttpPort)
  * The nodes build the indexes in the background.
  */
 export async function createIndexes(indexes: readonly PastIndex[], port: HttpPort): Promise<void> {
-  for (const { name, ...definition } of indexes) await callIndexes(port, calls.createIndex(name, definition));
+  for (const { name, ...definition } of indexes) await callHttpPort(port, calls.createIndex(name, definition));
 }

@@ -51,7 +51,7 @@ export async function runFilteredWrite(
         `${patch === null ? 'Delete' : 'Patch'} ${matched - skipped - failed} of the ${count} ${keys}?`,
       );
     }
-    const advice = adviceFor(patch, counted, flags);
+    const advice = adviceFor(counted);
     // This is printed first, because a killed command could not print it.
     if (advice !== null) say(terminal, `If this run is interrupted, repeat it ${advice}.`);
     const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
@@ -82,11 +82,10 @@ async function countMatches(send: Send, { runId }: Flags): Promise<FilteredWrite
 }
 
 /** Says how to repeat a JSON patch without patching a key twice. Other changes are idempotent, and get null. */
-function adviceFor(patch: Buffer | null, { runId, revision }: FilteredWriteResult, flags: Flags): string | null {
-  if (runId !== undefined) return `with --run-id ${runId} within 24 hours, so that each key is patched exactly once`;
-  if (!patch?.toString('utf8').trimStart().startsWith('[') || flags.ifUnchangedSince !== undefined) return null;
-  // A node of release 0.6.0 has no run ids.
-  return `with --if-unchanged-since ${revision}, which skips the patched keys, and also keys that others have written`;
+function adviceFor({ runId }: FilteredWriteResult): string | null {
+  return runId === undefined
+    ? null
+    : `with --run-id ${runId} within 24 hours, so that each key is patched exactly once`;
 }
 
 function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buffer | null, flags: Flags): Send {

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { incrementRequest } from '../../../client/counters.js';
-import { ConflictError, PatchError, withNameOf } from '../../../client/errors.js';
+import { PatchError, withNameOf } from '../../../client/errors.js';
 import { JSON_TYPE } from '../../../client/fields.js';
-import type { CairnClient, RawEntry, TxnRequest } from '../../../client/index.js';
+import type { CairnClient, RawEntry } from '../../../client/index.js';
 import { jsonPathTo, parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
 import { positionWarning } from '../../../encoding/json/filter/position-warnings.js';
 import { findValue } from '../../../encoding/json/find.js';
@@ -22,8 +22,6 @@ interface Counter {
   readonly by: number;
   readonly ttl: number | undefined;
 }
-
-const MAX_ATTEMPTS = 20;
 
 export function defineIncrement(incr: Command, terminal: Terminal): void {
   incr
@@ -75,45 +73,23 @@ function stepsOf(text: string): readonly PathStep[] {
   return path.steps;
 }
 
-/** Creates missing parents with a compare-and-swap, because nodes of release 0.4.0 create only the last member. */
-async function add(client: CairnClient, counter: Counter): Promise<{ value: number; revision: number }> {
-  const plain = incrementRequest(counter.key, pointerTo(counter.steps.map(String)), counter.by, counter.ttl);
-  const needsValue = counter.steps.length > 1 || counter.steps.some((step) => /^\d+$/.test(String(step)));
-  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const creation = needsValue ? creationOf(counter, await client.getRaw(counter.key)) : null;
-    const { succeeded, results, revision } = await client.txn(creation ?? plain);
-    if (creation === null) return { value: results[0]!.value as number, revision };
-    if (succeeded) return { value: counter.by, revision };
-  }
-  throw new ConflictError(
-    'precondition_failed',
-    `other clients changed the key during each of ${MAX_ATTEMPTS} attempts; try again`,
-    'refused',
-  );
-}
-
-/** Returns the transaction that creates the counter with its parents, or null if there is no object to create. */
-function creationOf({ key, steps, by, ttl }: Counter, entry: RawEntry | null): TxnRequest | null {
-  if (entry !== null && entry.contentType !== JSON_TYPE) return null;
-  const text = entry && new JsonText(entry.bytes);
-  const parents = steps.map((_, depth) => pointerTo(steps.slice(0, depth).map(String)));
-  const found = parents.map((parent) => text && findValue(text, parsePointer(parent)));
-  checkPositions(
-    steps,
-    found.map((parent) => parent !== null && text!.isArray(parent)),
-  );
-  const missing = found.indexOf(null);
-  if (missing === -1 || typeof steps[missing - 1] === 'number') return null;
-  const value = steps.slice(missing).reduceRight<unknown>((inner, name) => ({ [name]: inner }), by);
-  const write =
-    entry === null
-      ? { put: key, value, ...(ttl && { ttlSeconds: ttl }) }
-      : { patch: key, changes: [{ op: 'add' as const, path: parents[missing]!, value }] };
-  return { compare: [{ key, revision: entry?.revision ?? 0 }], success: [write] };
+async function add(
+  client: CairnClient,
+  { key, steps, by, ttl }: Counter,
+): Promise<{ value: number; revision: number }> {
+  if (steps.length > 1 || /^\d+$/.test(String(steps[0]))) checkPositions(steps, await client.getRaw(key));
+  const { results, revision } = await client.txn(incrementRequest(key, pointerTo(steps.map(String)), by, ttl));
+  return { value: results[0]!.value as number, revision };
 }
 
 /** The node receives a JSON pointer, in which the position 0 and the name "0" are the same step. */
-function checkPositions(steps: readonly PathStep[], isInArray: readonly boolean[]): void {
+function checkPositions(steps: readonly PathStep[], entry: RawEntry | null): void {
+  if (entry !== null && entry.contentType !== JSON_TYPE) return;
+  const text = entry && new JsonText(entry.bytes);
+  const isInArray = steps.map((_, depth) => {
+    const parent = text && findValue(text, parsePointer(pointerTo(steps.slice(0, depth).map(String))));
+    return parent !== null && text!.isArray(parent);
+  });
   const depth = steps.findIndex((step, i) => (typeof step === 'number') !== isInArray[i]);
   if (depth === -1) return;
   const parent = jsonPathTo(steps.slice(0, depth));

@@ -2,18 +2,11 @@ import { setTimeout as after } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { IndexJson } from '../../../base/query-json.js';
 import * as calls from '../../../client/management/calls.js';
-import {
-  addHttpOptions,
-  callHttpPort,
-  callIndexes,
-  checkedName,
-  UPGRADE_REMEDY,
-  type HttpPort,
-} from '../../connect/call-management.js';
+import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { NotFoundError, NotServingError } from '../../exit-code.js';
 import { refuseOddFields } from '../../input/path-warnings.js';
-import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
+import { write, writeRows, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
 type Options = OutputOptions & HttpPort;
@@ -41,17 +34,16 @@ Examples:
     .option('--no-wait', 'do not wait until the index is built; the build continues in the background')
     .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
       refuseOddFields(fields);
-      const created = await callIndexes(options, calls.createIndex(checkedName(name, 'an index'), { prefix, fields }));
+      const created = await callHttpPort(options, calls.createIndex(checkedName(name, 'an index'), { prefix, fields }));
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);
     });
   add('list', 'list the indexes and their build progress').action(async (options: Options) => {
-    const answer = await callIndexes(options, calls.listIndexes);
-    if (answer.needsUpgrade === true) say(terminal, `this cluster can't have indexes yet: ${UPGRADE_REMEDY}`);
+    const answer = await callHttpPort(options, calls.listIndexes);
     await print(terminal, options, answer, answer.items);
   });
   add('del <name>', 'delete an index; exit code 3 if there is none').action(async (name: string, options: Options) => {
-    const answer = await callIndexes(options, calls.deleteIndex(checkedName(name, 'an index')));
+    const answer = await callHttpPort(options, calls.deleteIndex(checkedName(name, 'an index')));
     if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
     if (!answer.deleted) throw new NotFoundError(`there is no index ${JSON.stringify(name)}`);
   });

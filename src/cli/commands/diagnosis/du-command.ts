@@ -26,7 +26,7 @@ import { wholeNumber } from '../../input/numbers.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { printable, rawRows, say, table, warn, write, type Terminal } from '../../terminal/output.js';
 import { startProgress, type Progress } from '../../terminal/progress.js';
-import { requireRelease, warnOfUnreachable } from './node-answers.js';
+import { warnOfUnreachable } from './node-answers.js';
 
 type Options = ManagementOptions & {
   readonly delimiter: string;
@@ -83,7 +83,7 @@ async function runDu(terminal: Terminal, prefix: string | undefined, options: Op
 }
 
 async function fetchDisks(terminal: Terminal, options: Options): Promise<Disks | null> {
-  const response = requireRelease(options, 'du', callManagement(options, getDiskUsage));
+  const response = callManagement(options, getDiskUsage);
   const disks = await response.catch((error: unknown) => skipped(terminal, 'disks', error));
   if (disks !== null) warnOfUnreachable(terminal, disks);
   return disks;
@@ -97,7 +97,7 @@ function skipped(terminal: Terminal, part: string, error: unknown): null {
 
 async function readSizes(terminal: Terminal, options: Options, call: Call<SizesJson>): Promise<SizesJson> {
   const headers = { Accept: 'application/x-ndjson' };
-  const { body } = await requireRelease(options, 'du', callHttp(managementPort(options), call, { headers }));
+  const { body } = await callHttp(managementPort(options), call, { headers });
   let progress: Progress | undefined;
   let last: SizesLine | undefined;
   try {

@@ -4,7 +4,7 @@ import { HIDDEN_NOTE, slowPlan, slowSubject, slowUser } from '../../../client/ma
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
-import { requireRelease, warnOfUnreachable } from './node-answers.js';
+import { warnOfUnreachable } from './node-answers.js';
 
 const TABLE_ROWS = 20;
 const HEADER = ['TIME', 'NODE', 'MS', 'CALL', 'STATUS', 'USER', 'ADDRESS', 'KEY', 'PLAN'];
@@ -35,7 +35,7 @@ Examples:
 
 async function runSlow(terminal: Terminal, options: ManagementOptions & { readonly limit?: number }): Promise<void> {
   const { output, limit = output === 'table' ? TABLE_ROWS : Infinity } = options;
-  const all = await requireRelease(options, 'slow', callManagement(options, listSlowRequests));
+  const all = await callManagement(options, listSlowRequests);
   const items = all.items.slice(0, limit);
   warnOfUnreachable(terminal, all);
   if (items.length === 0 && output === 'table') return say(terminal, 'no node has had a slow request since its start');

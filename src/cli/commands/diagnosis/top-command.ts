@@ -17,7 +17,7 @@ import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numb
 import { cell, clipToWidth, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.js';
 import { ownSequence } from '../../terminal/terminal-guard.js';
 import { setTimeout as after } from 'node:timers/promises';
-import { requireRelease, unreachableLines, warnOfUnreachable } from './node-answers.js';
+import { unreachableLines, warnOfUnreachable } from './node-answers.js';
 
 type Options = ManagementOptions & { readonly duration?: number; readonly limit?: number; readonly once?: true };
 
@@ -123,7 +123,7 @@ export function screenOf(load: LoadJson, { rows, columns }: Screen, limit?: numb
 
 function observe(options: Options, seconds: number, limit: number): Promise<LoadJson> {
   const timeoutMs = Math.min(LONGEST_TIMER_MS, options.timeoutMs + 1000 * seconds);
-  return requireRelease(options, 'top', callManagement({ ...options, timeoutMs }, observeLoad(seconds, limit)));
+  return callManagement({ ...options, timeoutMs }, observeLoad(seconds, limit));
 }
 
 /** Each list has its first `limit` names by each measure. */

@@ -1,13 +1,7 @@
 import { Option, type Command } from 'commander';
 import type { EtcdStatusJson } from '../../../base/etcd-json.js';
 import * as calls from '../../../client/management/calls.js';
-import {
-  addManagementOptions,
-  callManagement,
-  requireRoute,
-  UPGRADE_REMEDY,
-  type ManagementOptions,
-} from '../../connect/call-management.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
 import { defineEtcdImport } from './import/import-command.js';
 
@@ -44,8 +38,7 @@ async function callAndPrint(
   options: ManagementOptions,
   call: calls.Call<EtcdStatusJson>,
 ): Promise<void> {
-  const problem = `this node runs an earlier release without the etcd API; ${UPGRADE_REMEDY}`;
-  const status = await requireRoute(callManagement(options, call), `${options.management}: ${problem}`);
+  const status = await callManagement(options, call);
   const state = status.enabled ? ['yes', status.revision, status.compactRevision] : ['no', '-', '-'];
   const endpoints = status.enabled ? status.endpoints.join(',') : '';
   const row = [...state, status.partition, status.leader ?? '-', endpoints || '-'].map(String);

@@ -32,7 +32,7 @@ export async function keyspaceRevision(client: CairnClient): Promise<number | nu
   try {
     return (await readEtcd(client, {})).revision;
   } catch (error) {
-    if (!(error instanceof ClientError && error.code === 'not_implemented')) throwUnless('not_enabled', error);
+    throwUnless('not_enabled', error);
     return null;
   }
 }

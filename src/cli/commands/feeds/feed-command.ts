@@ -5,16 +5,16 @@ import type { FeedChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import {
   addManagementOptions,
+  callManagement,
   checkedName,
   fetchAnswer,
   fetchClockSteps,
-  fetchFeeds,
   managementPort,
   type Answer,
   type ManagementOptions,
   type ManagementPort,
 } from '../../connect/call-management.js';
-import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { filterArgument } from '../../input/filter-argument.js';
 import { warnOfFilter } from '../../input/path-warnings.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
@@ -97,7 +97,7 @@ Examples:
     terminal,
   );
   add('list', 'list the feeds, with state and lag').action(async (options: ManagementOptions) =>
-    printList(terminal, options.output, await fetchFeeds(options)),
+    printList(terminal, options.output, await fetchAnswer(managementPort(options), calls.listFeeds)),
   );
   add('show <name>', 'show a feed; exit code 1 while the feed has an error, 3 if the feed does not exist').action(
     show.bind(null, terminal),
@@ -169,7 +169,7 @@ async function create(terminal: Terminal, name: string, options: CreateOptions):
   if (filter !== undefined) warnOfFilter(terminal, filter);
   const sink = sinkOf(terminal, options);
   // A second PUT would move the feed to this sink, and a script would get no secret.
-  if ((await fetchFeeds(options)).json.items.some((feed) => feed.name === name)) {
+  if ((await callManagement(options, calls.listFeeds)).items.some((feed) => feed.name === name)) {
     // With `> FILE`, the shell has just emptied the file that had the secret.
     const secret = sink.type === 'webhook' ? ', and with --new-secret it replaces a lost secret' : '';
     const text = `the feed ${name} exists; \`cairn feed update\` changes its sink${secret}`;
@@ -200,15 +200,9 @@ function put(options: ManagementOptions, name: string, change: FeedChange): Prom
   return callFeed(port, name, calls.putFeed(name, change));
 }
 
-async function callFeed<Json>(port: ManagementPort, name: string, call: calls.Call<Json>): Promise<Answer<Json>> {
+function callFeed<Json>(port: ManagementPort, name: string, call: calls.Call<Json>): Promise<Answer<Json>> {
   checkedName(name, 'a feed');
-  try {
-    return await fetchAnswer(managementPort(port), call);
-  } catch (error) {
-    // A release without feeds responds with 404 too. Listing the feeds tells the two cases apart.
-    if (error instanceof NotFoundError) await fetchFeeds(port);
-    throw error;
-  }
+  return fetchAnswer(managementPort(port), call);
 }
 
 async function show(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {

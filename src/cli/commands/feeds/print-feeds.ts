@@ -5,7 +5,7 @@ import type {
   ShownSinkJson,
   StoredFeedJson,
 } from '../../../base/feed-json.js';
-import { UPGRADE_REMEDY, type Answer } from '../../connect/call-management.js';
+import type { Answer } from '../../connect/call-management.js';
 import {
   labelled,
   lagText,
@@ -27,8 +27,7 @@ export type FeedAnswer = Answer<StoredFeedJson>;
 const HEADER = ['NAME', 'STATE', 'LAG', 'PREFIX', 'SINK'];
 
 export async function printList(terminal: Terminal, output: OutputFormat, list: Answer<FeedListJson>): Promise<void> {
-  const { items, allowed, needsUpgrade } = list.json;
-  if (needsUpgrade) say(terminal, `this cluster can't have feeds yet: ${UPGRADE_REMEDY}`);
+  const { items, allowed } = list.json;
   if (output === 'json') return write(terminal, `${list.text}\n`);
   const rows = items.map(({ name, state, lagSeconds, prefix, sink }) => {
     if (output === 'raw') return [name, state, String(lagSeconds), prefix, sinkText(sink)];

@@ -7,8 +7,6 @@ import {
   callManagement,
   checkedName,
   fetchClockSteps,
-  requireRoute,
-  UPGRADE_REMEDY,
   type ManagementOptions,
 } from '../../connect/call-management.js';
 import { EXIT_CODES, NotServingError, ReportedError, UsageError } from '../../exit-code.js';
@@ -91,7 +89,7 @@ Examples:
 }
 
 async function status(terminal: Terminal, options: ManagementOptions): Promise<void> {
-  const found = await readStatus(options);
+  const found = await callManagement(options, calls.getMirror);
   if (options.output === 'table') await fetchClockSteps(options);
   await printStatus(terminal, options.output, found);
   if (found.role === 'source' && found.standbys === undefined)
@@ -101,7 +99,7 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
 }
 
 async function promote(terminal: Terminal, options: PromoteOptions): Promise<void> {
-  const { role, state, revision, error: cause } = await readStatus(options);
+  const { role, state, revision, error: cause } = await callManagement(options, calls.getMirror);
   // A cluster that is not a standby rejects the call or repeats its earlier response, so no confirmation is needed.
   const force = options.force === true && role === 'standby';
   if (force) await fetchClockSteps(options);
@@ -165,11 +163,6 @@ async function forget(terminal: Terminal, name: string, options: ManagementOptio
     `unregistered the standby ${printable(name)}: the source no longer keeps old changes for it. ` +
     'If that standby is still running, stop it, or it will register again';
   await writeOutcome(terminal, options.output, JSON.stringify(answer), message);
-}
-
-function readStatus(options: ManagementOptions): Promise<MirrorStatusJson> {
-  const problem = 'this address is not a management port, or the node runs an earlier release without mirrors';
-  return requireRoute(callManagement(options, calls.getMirror), `${options.management}: ${problem}; ${UPGRADE_REMEDY}`);
 }
 
 function printStatus(terminal: Terminal, output: OutputFormat, status: MirrorStatusJson): Promise<void> {

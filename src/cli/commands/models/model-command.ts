@@ -8,6 +8,7 @@ import type {
   PushJson,
   TensorSpec,
 } from '../../../plugins/models/model-json.js';
+import { MissingRouteError } from '../../connect/call-http.js';
 import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
@@ -199,7 +200,7 @@ async function callModels<Json>(
   try {
     return await callHttpPort<Json>(port, { method, path: BASE + path }, body === undefined ? {} : { headers, body });
   } catch (error) {
-    if (!(error instanceof NotFoundError) || error.code !== 'route_not_found') throw error;
+    if (!(error instanceof MissingRouteError)) throw error;
     const remedy = 'start it with `cairn serve --plugin models`, or with CAIRN_PLUGINS=models';
     throw new Error(`${port.http}: this node does not run the models plugin; ${remedy}`, {
       cause: error,

@@ -1,12 +1,7 @@
 import { Option, type Command } from 'commander';
 import type { PluginJson, PluginsJson } from '../../../base/plugin-json.js';
 import * as calls from '../../../client/management/calls.js';
-import {
-  addManagementOptions,
-  callManagement,
-  requireRoute,
-  type ManagementOptions,
-} from '../../connect/call-management.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import {
   lagText,
   printable,
@@ -32,12 +27,9 @@ Examples:
   );
   addManagementOptions(plugin.command('list').description('list the plugins of a node, with their routes and triggers'))
     .addOption(new Option('--json', 'the same as -o json').implies({ output: 'json' }))
-    .action(async (options: ManagementOptions) => printPlugins(terminal, options.output, await listPlugins(options)));
-}
-
-function listPlugins(options: ManagementOptions): Promise<PluginsJson> {
-  const problem = 'this node runs an earlier release without plugins';
-  return requireRoute(callManagement(options, calls.listPlugins), `${options.management}: ${problem}`);
+    .action(async (options: ManagementOptions) =>
+      printPlugins(terminal, options.output, await callManagement(options, calls.listPlugins)),
+    );
 }
 
 /** `-o raw` has only the first of the three tables, so that all its lines have the same columns. */

@@ -180,15 +180,6 @@ test('a node that does not answer is named; none that answers is exit code 6', a
   assert.ok(none.err.includes(`no node answered; ${gone}: nothing is listening there`));
 });
 
-test('a node of release 0.1.0 is named as the probable cause, with the remedy', async (t) => {
-  const { code, err } = await status([await serve(t, { code: 'method_not_allowed' }, 405)]);
-  assert.equal(code, 6);
-  assert.match(
-    err,
-    /the node answers with status 405, so it probably runs release 0\.1\.0: use the `cairn` command of that release, or upgrade the nodes/,
-  );
-});
-
 test('the reason of a node that cannot serve the status is passed on', async (t) => {
   const { code, err } = await status([await serve(t, { code: 'unavailable', detail: 'the rights are too old' }, 503)]);
   assert.equal(code, 6);

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { SplitJson, SplitProgress } from '../../../../src/base/split-json.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { MemoryService } from '../../../database/service/memory-service.js';
 import { startMemoryManagement } from '../../../server/api/management/memory-management.js';
 import { runCli, type Ran } from '../../run-cli.js';
@@ -16,15 +15,8 @@ function pending(fields: Partial<SplitJson>): SplitProgress {
 }
 
 /** Runs the command against a node that gives these responses in turn, and checks that all are fetched. */
-async function cairn(
-  t: TestContext,
-  words: string,
-  responses: (SplitProgress | CairnError)[],
-  clusterVersion: number = FEATURE_VERSIONS.splits,
-): Promise<Ran> {
+async function cairn(t: TestContext, words: string, responses: (SplitProgress | CairnError)[]): Promise<Ran> {
   const service = new MemoryService();
-  const status = { ...service.status(), clusterVersion };
-  service.status = () => status;
   const request = async (): Promise<SplitProgress> => {
     const response = responses.shift()!;
     if (response instanceof CairnError) throw response;
@@ -75,12 +67,6 @@ test('the command fails if its split is cancelled or replaced by a smaller split
     const { code, err } = await cairn(t, '--partitions 8 --yes', [response]);
     assert.deepEqual([code, /was cancelled/.test(err)], [4, true]);
   }
-});
-
-test('below cluster version 16, the error names the upgrade', async (t) => {
-  const { code, err } = await cairn(t, '--partitions 8', [], FEATURE_VERSIONS.splits - 1);
-  assert.equal(code, 1);
-  assert.match(err, /^error: .*needs cluster version 16.*`cairn cluster upgrade`/);
 });
 
 test('without a terminal, a split needs --yes', async (t) => {

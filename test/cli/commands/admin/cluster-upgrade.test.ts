@@ -13,8 +13,8 @@ import { run } from '../../../../src/cli/program.js';
 import { MemoryService } from '../../../database/service/memory-service.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
-/** The highest version of a node. Release 0.1.1 reports none. */
-type Runs = number | '0.1.1' | 'silent';
+/** The highest version of a node. The first node is the one that the command asks. */
+type Runs = number | 'silent';
 
 interface Cluster {
   readonly management: string;
@@ -37,9 +37,8 @@ async function cluster(
       .toSpliced(i, 1)
       .map((nodeId) => ({ nodeId, isUp: nodes[ids.indexOf(nodeId)] !== 'silent', roundTripMs: 1 }));
     const status = clusterStatus({ ...new MemoryService().status(), nodeId: ids[i]!, peers }, true, null);
-    const isOld = runs === '0.1.1';
-    const own = { ...status.nodes[0], version: isOld ? '0.1.0' : '0.2.0', highestVersion: isOld ? undefined : runs };
-    return { ...status, clusterVersion: isOld ? undefined : clusterVersion, nodes: [own, ...status.nodes.slice(1)] };
+    const own = { ...status.nodes[0], version: runs < 20 ? '0.8.0' : '0.11.0', highestVersion: runs };
+    return { ...status, clusterVersion, nodes: [own, ...status.nodes.slice(1)] };
   });
   const unreachable = ids.filter((_, i) => nodes[i] === 'silent').map((id) => ({ id, reason: 'no connection' }));
   let upgrades = 0;
@@ -62,11 +61,10 @@ async function cluster(
 
 test('the status says how far an upgrade has come', async (t) => {
   const steps: [number, Runs[], string][] = [
-    [5, ['0.1.1', '0.1.1'], ''],
-    [5, ['0.1.1', 6, '0.1.1'], 'cluster version 5; for version 6, restart n1, n3 with the new release'],
-    [5, [6, 'silent'], 'cluster version 5; the nodes that answer can run 6: see `cairn cluster upgrade`'],
-    [5, [7, 6], 'cluster version 5; all nodes can run 6: see `cairn cluster upgrade`'],
-    [6, [6, 'silent'], 'cluster version 6'],
+    [19, [20, 19, 19], 'cluster version 19; for version 20, restart n2, n3 with the new release'],
+    [19, [20, 'silent'], 'cluster version 19; the nodes that answer can run 20: see `cairn cluster upgrade`'],
+    [19, [21, 20], 'cluster version 19; all nodes can run 20: see `cairn cluster upgrade`'],
+    [20, [20, 'silent'], 'cluster version 20'],
   ];
   for (const [version, nodes, line] of steps) {
     const { code, out } = await (await cluster(t, version, nodes)).cairn('cluster', 'status');
@@ -76,19 +74,22 @@ test('the status says how far an upgrade has come', async (t) => {
 });
 
 test('the status has the release and the highest version of each node', async (t) => {
-  const { cairn } = await cluster(t, 5, ['0.1.1', 6, 'silent']);
-  assert.match((await cairn('cluster', 'status')).out, /VERSION +CAN RUN .*\nn1 .* 0\.1\.0 +5 .*\nn2 .* 0\.2\.0 +6 /);
+  const { cairn } = await cluster(t, 19, [20, 19, 'silent']);
+  assert.match(
+    (await cairn('cluster', 'status')).out,
+    /VERSION +CAN RUN .*\nn1 .* 0\.11\.0 +20 .*\nn2 .* 0\.8\.0 +19 /,
+  );
   const { clusterVersion, nodes } = JSON.parse((await cairn('cluster', 'status', '--json')).out) as Overview;
-  assert.deepEqual([clusterVersion, ...nodes.map(({ highestVersion }) => highestVersion)], [5, 5, 6, undefined]);
+  assert.deepEqual([clusterVersion, ...nodes.map(({ highestVersion }) => highestVersion)], [19, 20, 19, undefined]);
 });
 
 test('a person is asked before the way back ends', async (t) => {
-  const { management, upgrades } = await cluster(t, 5, [6, 6]);
+  const { management, upgrades } = await cluster(t, 19, [20, 20]);
   const asked = async (answer: string): Promise<number> => {
     const stdin = Object.assign(Readable.from([Buffer.from(answer)]), { isTTY: true });
     const terminal = { stdin, stderr: new PassThrough(), stdout: new PassThrough(), environment: {} };
     const code = await run(['cluster', 'upgrade', '--management', management], terminal);
-    assert.match(String(terminal.stderr.read()), /^No node can go back .*\nRaise .* from version 5 to 6\? \[y\/N\] /);
+    assert.match(String(terminal.stderr.read()), /^No node can go back .*\nRaise .* from version 19 to 20\? \[y\/N\] /);
     return code;
   };
   assert.deepEqual([await asked('n\n'), await asked(''), upgrades()], [1, 1, 0]);
@@ -96,46 +97,45 @@ test('a person is asked before the way back ends', async (t) => {
 });
 
 test('a script needs --yes', async (t) => {
-  const { cairn, upgrades } = await cluster(t, 5, [6, 6]);
+  const { cairn, upgrades } = await cluster(t, 19, [20, 20]);
   const refused = await cairn('cluster', 'upgrade');
   assert.deepEqual([refused.code, upgrades()], [2, 0]);
   assert.match(refused.err, /pass --yes/);
   const { code, out } = await cairn('cluster', 'upgrade', '--yes', '-o', 'json');
-  assert.deepEqual([code, out, upgrades()], [0, '{"version":6}\n', 1]);
+  assert.deepEqual([code, out, upgrades()], [0, '{"version":20}\n', 1]);
 });
 
 test('an upgrade that is done may be repeated', async (t) => {
-  const { cairn, upgrades } = await cluster(t, 6, [6, 6]);
+  const { cairn, upgrades } = await cluster(t, 20, [20, 20]);
   const { code, out, err } = await cairn('cluster', 'upgrade', '--yes', '-o', 'raw');
-  assert.deepEqual([code, out, upgrades()], [0, '6\n', 0]);
+  assert.deepEqual([code, out, upgrades()], [0, '20\n', 0]);
   assert.match(err, /^Nothing was changed/);
 });
 
 test('a node of the old release, or a silent one, ends the upgrade with exit code 4', async (t) => {
   const cases: [Runs[], RegExp][] = [
-    [['0.1.1', '0.1.1'], /an earlier release; first restart them/],
-    [[6, '0.1.1'], /restart n2 with the new release/],
-    [[6, 'silent'], /a node does not answer/],
+    [[20, 19], /restart n2 with the new release/],
+    [[20, 'silent'], /a node does not answer/],
   ];
   for (const [nodes, reason] of cases) {
-    const { code, out, err } = await (await cluster(t, 5, nodes)).cairn('cluster', 'upgrade', '--yes');
+    const { code, out, err } = await (await cluster(t, 19, nodes)).cairn('cluster', 'upgrade', '--yes');
     assert.deepEqual([code, out], [4, '']);
     assert.match(err, reason);
   }
 });
 
 test('an old release that appears behind the status ends the upgrade with exit code 4', async (t) => {
-  const { code, out, err } = await (await cluster(t, 5, [6, 6], 5)).cairn('cluster', 'upgrade', '--yes');
+  const { code, out, err } = await (await cluster(t, 19, [20, 20], 19)).cairn('cluster', 'upgrade', '--yes');
   assert.deepEqual([code, out], [4, '']);
-  assert.match(err, /expected cluster version 6 after the upgrade, found 5/);
+  assert.match(err, /expected cluster version 20 after the upgrade, found 19/);
 });
 
 test('doctor warns of an upgrade that is not finished, and of an unreachable node', async (t) => {
   const cases: [number, Runs[], RegExp][] = [
-    [5, ['0.1.1'], /^warn\tcluster version\tthe nodes run an earlier release/m],
-    [5, [6, 6], /^warn\tcluster version\t.*all nodes can run 6: see `cairn cluster upgrade`$/m],
-    [6, [6, 6], /^ok\tcluster version\tcluster version 6$/m],
-    [6, [6, 'silent'], /^warn\tnodes\tUnreachable: n2\./m],
+    [19, [19], /^warn\tcluster version\t.*this node runs release 0\.8\.0, but/m],
+    [19, [20, 20], /^warn\tcluster version\t.*all nodes can run 20: see `cairn cluster upgrade`$/m],
+    [20, [20, 20], /^ok\tcluster version\tcluster version 20$/m],
+    [20, [20, 'silent'], /^warn\tnodes\tUnreachable: n2\./m],
   ];
   for (const [version, nodes, finding] of cases) {
     const { cairn } = await cluster(t, version, nodes);

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { localPort } from '../../../../bench/runner/loopback.js';
@@ -95,16 +92,4 @@ test('the playground prints the command that kills a whole zone', () => {
     (zone, i) => ({ id: `n${i + 1}`, zone, pid: 100 + i }) as PlaygroundNode,
   );
   assert.match(examples(nodes, 'cairn'), /\n {2}kill -9 102 105 +# zone c dies/);
-});
-
-test('leader-zone tells a node of an earlier release from a cluster without zones', async (t) => {
-  const server = createServer((_, response) => {
-    response.writeHead(200, { connection: 'close' }).end('{"nodeId":"n1","nodes":[{"id":"n1"}]}');
-  });
-  t.after(() => server.close());
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const management = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const { code, err } = await runCli(['cluster', 'leader-zone', 'eu', '--management', management]);
-  assert.equal(code, 1);
-  assert.match(err, /node n1 runs a release without zones: restart all nodes/);
 });

@@ -189,21 +189,6 @@ test('a write by a filter needs the rights to read and write the whole prefix', 
   assert.equal((await cairn.deleteMany({ prefix: 'r:w:', filter })).changed, 1);
 });
 
-test('the client sends no delete by a filter to a node of an older release', async (t) => {
-  const server = net.createServer((socket) => {
-    const hello = encodeResponseFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 10 } });
-    socket.on('error', () => socket.destroy());
-    socket.once('data', () => socket.write(hello));
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  afterwards(t, () => void server.close());
-  const cairn = node.client(t, {
-    endpoints: [`127.0.0.1:${(server.address() as net.AddressInfo).port}`],
-    routing: false,
-  });
-  await assert.rejects(cairn.deleteMany({ prefix: '', filter: { n: 1 } }), { code: 'not_implemented' });
-});
-
 test('patch lists the values that a merge patch would discard, also in a dry run', async (t) => {
   const cairn = node.client(t);
   await cairn.put('user:1', { note: 'old' });
@@ -241,8 +226,8 @@ test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', 
 });
 
 /** A node that gives these responses in order. Returns a client of it, and the requests other than hellos. */
-async function scriptedNode(t: TestContext, versionMinor: number, responses: ResponseFields[], others: string[] = []) {
-  const hello = { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor, maxFrameBytes: 1 << 20 };
+async function scriptedNode(t: TestContext, responses: ResponseFields[]) {
+  const hello = { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: PROTOCOL_MINOR, maxFrameBytes: 1 << 20 };
   const requests: Request[] = [];
   const server = net.createServer((socket) => {
     socket.on('error', () => socket.destroy());
@@ -256,7 +241,7 @@ async function scriptedNode(t: TestContext, versionMinor: number, responses: Res
   await once(server.listen(0, '127.0.0.1'), 'listening');
   afterwards(t, () => void server.close());
   const endpoint = `127.0.0.1:${(server.address() as net.AddressInfo).port}`;
-  return { cairn: node.client(t, { endpoints: [endpoint, ...others], routing: false }), endpoint, requests };
+  return { cairn: node.client(t, { endpoints: [endpoint], routing: false }), requests };
 }
 
 function stepOf(changed: number, more: object = {}, keys: string[] = []): ResponseFields {
@@ -265,35 +250,10 @@ function stepOf(changed: number, more: object = {}, keys: string[] = []): Respon
   return { query: { json: Buffer.from(JSON.stringify({ ...counts, ...more })), keys: selected } };
 }
 
-test('a step on a node of release 0.6.0 is not repeated, and the totals say that they may be too low', async (t) => {
-  const lost = { error: { code: 'deadline_exceeded', extra: [{ name: 'changed', number: 2 }] } };
-  const { cairn, requests } = await scriptedNode(t, 13, [stepOf(5, { cursor: 'next' }), lost]);
-  const totals: unknown[] = [];
-  const deleting = cairn.deleteMany({
-    prefix: '',
-    filter: { n: 1 },
-    onProgress: (total) => totals.push(total.changed, total.mayHaveChangedMore),
-  });
-  await assert.rejects(deleting, { outcome: 'unknown' });
-  assert.deepEqual(totals, [5, undefined, 7, true]);
-  assert.deepEqual(
-    requests.map(({ deleteMany }) => deleteMany!.onlySelects),
-    [false, false],
-  );
-});
-
-test('selected keys are never sent to a node of release 0.6.0, and wait for a newer node', async (t) => {
-  const older = await scriptedNode(t, 13, []);
-  const script = [stepOf(0, {}, ['a']), { error: { code: 'shutting_down' } }, stepOf(1)];
-  const { cairn } = await scriptedNode(t, PROTOCOL_MINOR, script, [older.endpoint]);
-  assert.equal((await cairn.deleteMany({ prefix: '', filter: { n: 1 } })).changed, 1);
-  assert.deepEqual(older.requests, []);
-});
-
 test('unfinished keys are sent again under the same session, and only a failed call has inexact totals', async (t) => {
   const partly = [stepOf(0, {}, ['a', 'b']), stepOf(1, { mayHaveChangedMore: true }, ['b'])];
   const script = [...partly, stepOf(1), ...partly, { error: { code: 'disk_full' } }];
-  const { cairn, requests } = await scriptedNode(t, PROTOCOL_MINOR, script);
+  const { cairn, requests } = await scriptedNode(t, script);
   let last: FilteredWriteResult | undefined;
   const options = { prefix: '', filter: { n: 1 }, onProgress: (total: FilteredWriteResult) => (last = total) };
   await cairn.deleteMany(options);

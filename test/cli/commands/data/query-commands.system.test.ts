@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import { startServer } from '../../../server/api/binary/harness.js';
-import { afterwards } from '../../../integration/data-directory.js';
 import { WatchedNode } from '../../../server/node/watched-node.js';
 import { runCli, type Ran } from '../../run-cli.js';
 
@@ -173,20 +169,4 @@ test('a query that is too slow prints the command that creates its index', async
   const { code, err } = await runCli(['query', 'a', '--endpoints', `127.0.0.1:${server.port}`]);
   const command = String.raw`cairn index create it-s-by-tags-a-b 'it'\''s:' 'tags[]' a.b`;
   assert.deepEqual([code, err], [1, `error: query_too_slow: slow\nThis index would help: ${command}\n`]);
-});
-
-test('index says that a node of an earlier release has no indexes', async (t) => {
-  const old = createServer((_, response) => response.writeHead(404).end('{"code":"route_not_found"}'));
-  await once(old.listen(0, '127.0.0.1'), 'listening');
-  afterwards(t, () => old.close());
-  for (const words of [['list'], ['del', 'a'], ['create', 'a', 'b', 'c']]) {
-    const { code, err } = await runCli([
-      'index',
-      ...words,
-      '--http',
-      `127.0.0.1:${(old.address() as AddressInfo).port}`,
-    ]);
-    assert.equal(code, 1);
-    assert.match(err, /runs an earlier release without \w+; .*cairn cluster upgrade/);
-  }
 });

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import fs from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { after, test } from 'node:test';
@@ -290,21 +287,6 @@ test('the routes refuse members of a wrong type, and a change of the prefix', as
     assert.ok(detail.startsWith(`${member.split(':')[0]!}: expected`), detail);
   }
   assert.equal((await call('PUT', '/api/v1/feeds/typed', `{"prefix":"other/","sink":${sink}}`)).status, 409);
-});
-
-test('a node of an earlier release is not taken for one that lacks the feed', async (t) => {
-  const old = createServer((_, response) => response.writeHead(404).end('{"code":"route_not_found"}'));
-  await once(old.listen(0, '127.0.0.1'), 'listening');
-  t.after(() => old.close().closeAllConnections());
-  const { code, err } = await runCli([
-    'feed',
-    'show',
-    'a',
-    '--management',
-    `127.0.0.1:${(old.address() as AddressInfo).port}`,
-  ]);
-  assert.equal(code, 1);
-  assert.match(err, /runs an earlier release without \w+; .*cairn cluster upgrade/);
 });
 
 // This test is the last one, as changes of feeds need a token from here on.

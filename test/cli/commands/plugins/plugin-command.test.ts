@@ -1,5 +1,5 @@
 // test/docs/plugins.system.test.ts runs the command against real plugins. Here a server gives the answers
-// that a real node has only for moments, or in an earlier release.
+// that a real node has only for moments.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -74,10 +74,4 @@ test('plugin list prints the answer as JSON, or one raw line for each plugin', a
 test('plugin list says how to add a plugin to a node without any', async () => {
   const { code, err } = await list({ items: [] });
   assert.deepEqual([code, err], [0, 'this node has no plugins: start it with --plugin NAME=MODULE\n']);
-});
-
-test('plugin list names an earlier release as the cause of a 404', async () => {
-  const { code, err } = await list({ code: 'route_not_found' }, [], 404);
-  assert.equal(code, 1);
-  assert.match(err, /runs an earlier release without plugins/);
 });

@@ -1,10 +1,9 @@
 import type { Command } from 'commander';
-import type { ZoneStatus } from '../../../../base/cluster-json.js';
-import { FEATURE_VERSIONS } from '../../../../base/versions.js';
 import * as calls from '../../../../client/management/calls.js';
 import {
   addManagementOptions,
   callManagement,
+  fetchCluster,
   requireAdmin,
   type ManagementOptions,
 } from '../../../connect/call-management.js';
@@ -40,8 +39,8 @@ Examples:
 async function runLeaderZone(terminal: Terminal, wanted: string | undefined, options: Options): Promise<void> {
   if (wanted !== undefined && options.unset === true) throw new UsageError('pass either a zone or --unset, not both');
   const isChange = wanted !== undefined || options.unset === true;
-  const status = fetchZones(options);
-  const zones = await (isChange ? requireAdmin(status, 'changing the leader zone') : status);
+  const status = fetchCluster(options);
+  const { zones } = await (isChange ? requireAdmin(status, 'changing the leader zone') : status);
   const zone = isChange ? (wanted ?? null) : (zones?.leaderZone ?? null);
   if (isChange) await callManagement(options, calls.setLeaderZone(zone));
   await writeRows(
@@ -55,13 +54,4 @@ async function runLeaderZone(terminal: Terminal, wanted: string | undefined, opt
   if (isChange || zone !== null || options.output !== 'table') return;
   const names = zones?.items.map(({ name }) => name).join(', ');
   say(terminal, names === undefined ? 'No node has a zone: see `cairn serve --zone`.' : `The zones are ${names}.`);
-}
-
-/** Null: no node has a zone. Rejects if the node runs a release without zones. */
-export async function fetchZones(options: ManagementOptions): Promise<ZoneStatus | null> {
-  const { nodeId, nodes, zones } = await callManagement(options, calls.getCluster);
-  if ((nodes[0]?.highestVersion ?? 0) >= FEATURE_VERSIONS.zones) return zones ?? null;
-  throw new Error(
-    `node ${nodeId} runs a release without zones: restart all nodes with this release, then run \`cairn cluster upgrade\``,
-  );
 }

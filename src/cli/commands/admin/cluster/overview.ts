@@ -7,7 +7,6 @@ import type {
   ZoneStatus,
 } from '../../../../base/cluster-json.js';
 import type { SplitStatus } from '../../../../base/split-json.js';
-import { LOWEST_VERSION } from '../../../../base/versions.js';
 
 export interface NodeView extends Omit<NodeEntry, 'storage'> {
   /** Whether the node itself has answered. */
@@ -34,8 +33,7 @@ export interface GroupView {
 export interface Overview {
   readonly clusterId: string;
   readonly revision: number;
-  /** Null when all nodes run a release that does not report it. */
-  readonly clusterVersion: number | null;
+  readonly clusterVersion: number;
   readonly nodes: readonly NodeView[];
   readonly groups: readonly GroupView[];
   /** Partitions of which no answer names a leader: the majority is gone, or an election runs. */
@@ -47,7 +45,6 @@ export interface Overview {
   readonly failures: readonly { readonly endpoint: string; readonly reason: string }[];
   /** Absent while no node has a zone. */
   readonly zones?: ZoneStatus;
-  /** Absent if all nodes run a release without splits. */
   readonly splits?: SplitStatus;
   /** Absent if no node with the newest cluster map reports it. */
   readonly redundancy?: Redundancy;
@@ -72,15 +69,15 @@ export function overviewOf(
   const splits = latestSplits(current);
   const members = latestMembers(answers);
   const ids = new Set(answers.flatMap(({ nodes }) => nodes.map(({ id }) => id)));
-  const versions = answers.flatMap(({ clusterVersion }) => clusterVersion ?? []);
+  const clusterVersion = Math.max(...answers.map((answer) => answer.clusterVersion ?? 0));
   const nodes = [...ids]
     .toSorted((a, b) => (a < b ? -1 : 1))
     .map((id) => nodeOf(id, answers, unreachable, groups, members));
   return {
     clusterId: first!.clusterId,
     revision: Math.max(...answers.map(({ revision }) => revision)),
-    clusterVersion: versions.length === 0 ? null : Math.max(...versions),
-    nodes: versions.length === 0 ? nodes : nodes.map(withHighestVersion),
+    clusterVersion,
+    nodes: nodes.map((node) => withHighestVersion(node, clusterVersion)),
     groups,
     withoutLeader: groups.filter(({ leader }) => leader === null).map(({ partition }) => partition),
     waiting: members?.waiting ?? 0,
@@ -151,12 +148,9 @@ function nodeOf(
   };
 }
 
-/**
- * A node of release 0.1.1 reports no version. The last known version of an unreachable node is dropped, because the
- * node may restart with another release.
- */
-function withHighestVersion({ highestVersion = LOWEST_VERSION, ...node }: NodeView): NodeView {
-  return node.answered ? { ...node, highestVersion } : node;
+/** The last known version of an unreachable node is dropped, because the node may restart with another release. */
+function withHighestVersion({ highestVersion, ...node }: NodeView, clusterVersion: number): NodeView {
+  return node.answered ? { ...node, highestVersion: highestVersion ?? clusterVersion } : node;
 }
 
 /** How far an upgrade of the cluster has come (docs/operate/upgrade.md). */
@@ -171,9 +165,7 @@ interface UpgradeState {
   readonly sentence: string;
 }
 
-/** Null when all nodes run a release that does not report versions. */
-export function upgradeState({ clusterVersion, nodes }: Overview): UpgradeState | null {
-  if (clusterVersion === null) return null;
+export function upgradeState({ clusterVersion, nodes }: Overview): UpgradeState {
   const versions = nodes.flatMap(({ highestVersion }) => highestVersion ?? []);
   const [lowest, highest] = [Math.min(...versions), Math.max(...versions)];
   const current = `cluster version ${clusterVersion}`;

@@ -24,10 +24,9 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
   const isMoving = waiting + moving > 0;
   const unhealthy = unhealthyGroups(overview);
   const shown = allGroups ? groups : unhealthy.slice(0, MAX_GROUPS);
-  const upgrade = upgradeState(overview);
   const parts = [
     causes(overview),
-    `cluster ${clusterId}, revision ${revision}\n${upgrade === null ? '' : `${upgrade.sentence}\n`}`,
+    `cluster ${clusterId}, revision ${revision}\n${upgradeState(overview).sentence}\n`,
     nodeTable(overview, isMoving, nowMs),
     zones === undefined ? '' : renderZones(zones),
     `${groupsInWords(overview)}\n${splits === undefined ? '' : splitLines(splits, nodes)}`,

@@ -1,16 +1,14 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
 import { MAX_PARTITIONS, type NodeSplitProgress, type SplitProgress } from '../../../../base/split-json.js';
-import { FEATURE_VERSIONS, featureMissing } from '../../../../base/versions.js';
 import { AuthError, ConflictError } from '../../../../client/errors.js';
 import * as calls from '../../../../client/management/calls.js';
 import { copiedPercent, describeSplit, partitionCount } from '../../../../client/management/split-text.js';
 import {
   addManagementOptions,
   callManagement,
+  fetchCluster,
   requireAdmin,
-  UnsupportedError,
-  UPGRADE_REMEDY,
   type ManagementOptions,
 } from '../../../connect/call-management.js';
 import { messageOf, NotServingError, UsageError } from '../../../exit-code.js';
@@ -92,18 +90,16 @@ async function execute(terminal: Terminal, options: Options): Promise<SplitProgr
   const { partitions, cancel, automatic, wait } = options;
   if (!wait && partitions === undefined) throw new UsageError('--no-wait needs --partitions');
   const isChange = partitions !== undefined || cancel === true || automatic !== undefined;
-  const status = callManagement(options, calls.getCluster);
-  const { nodeId, clusterVersion = 0, splits } = await (isChange ? requireAdmin(status, 'managing splits') : status);
-  if (splits === undefined)
-    throw new UnsupportedError(`node ${nodeId} runs a release without splits; ${UPGRADE_REMEDY}`);
+  const status = fetchCluster(options);
+  const { splits } = await (isChange ? requireAdmin(status, 'managing splits') : status);
   if (cancel === true) return callManagement(options, calls.cancelSplit);
   if (automatic !== undefined) return callManagement(options, calls.setAutomaticSplits(automatic === 'on'));
   if (partitions === undefined) return callManagement(options, calls.getSplit);
 
-  if (clusterVersion < FEATURE_VERSIONS.splits) throw featureMissing('splits', 'a split of the partitions');
-  if (partitions > splits.partitions && partitions !== splits.split?.partitions) {
+  const { partitions: current, split } = splits!;
+  if (partitions > current && partitions !== split?.partitions) {
     say(terminal, 'A split cannot be undone. Until it ends, each node needs free disk space for a copy of its tables.');
-    const question = `Split ${partitionCount(splits.partitions)} into ${partitions}?`;
+    const question = `Split ${partitionCount(current)} into ${partitions}?`;
     await confirm(terminal, options, question);
   }
   const begun = await callManagement(options, calls.beginSplit(partitions));

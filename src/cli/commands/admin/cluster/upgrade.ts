@@ -42,7 +42,6 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   requireYesOrTerminal(terminal, options);
   const overview = await requireAdmin(fetchOverview(options), 'an upgrade');
   const state = upgradeState(overview);
-  if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
   // A script must not take a half-done upgrade for a success.
   if (state.step === 'rolling') throw refusal(state.sentence);
   const print = (version: number): Promise<void> =>

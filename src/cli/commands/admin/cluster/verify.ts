@@ -4,7 +4,12 @@ import type { IntegrityJson, VerificationJson } from '../../../../base/integrity
 import { AuthError } from '../../../../client/errors.js';
 import * as calls from '../../../../client/management/calls.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
-import { callManagement, requireAdmin, type ManagementOptions } from '../../../connect/call-management.js';
+import {
+  callManagement,
+  fetchCluster,
+  requireAdmin,
+  type ManagementOptions,
+} from '../../../connect/call-management.js';
 import {
   EXIT_CODES,
   exitCodeOf,
@@ -65,12 +70,7 @@ async function runVerify(terminal: Terminal, given: readonly string[], options: 
 }
 
 async function chooseNodes(given: readonly string[], options: ManagementOptions): Promise<string[]> {
-  const { nodeId, nodes } = await requireAdmin(callManagement(options, calls.getCluster), 'a verification');
-  if (nodes[0]?.integrity === undefined) {
-    throw new Error(
-      `node ${nodeId} cannot verify tables; upgrade it to release 0.4.0 or later, or connect to another node`,
-    );
-  }
+  const { nodes } = await requireAdmin(fetchCluster(options), 'a verification');
   const all = nodes.map(({ id }) => id).toSorted((a, b) => (a < b ? -1 : 1));
   const unknown = given.find((id) => !all.includes(id));
   if (unknown !== undefined)

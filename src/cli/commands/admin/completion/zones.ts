@@ -1,8 +1,7 @@
 import { Writable } from 'node:stream';
 import type { Command } from 'commander';
-import type { ManagementOptions } from '../../../connect/call-management.js';
+import { fetchCluster, type ManagementOptions } from '../../../connect/call-management.js';
 import type { Terminal } from '../../../terminal/output.js';
-import { fetchZones } from '../cluster/leader-zone.js';
 import type { Candidate } from './candidates.js';
 
 /** The shell waits for the answer. */
@@ -23,7 +22,7 @@ export async function zoneCandidates(
   let found: Candidate[] = [];
   // The command's own action is replaced, so that a completion never changes anything.
   command.setOptionValue('timeoutMs', TIMEOUT_MS).action(async (_: unknown, options: ManagementOptions) => {
-    const zones = await fetchZones(options);
+    const { zones } = await fetchCluster(options);
     found = (zones?.items ?? []).map(({ name, nodes }) => ({ word: name, description: nodes.join(', ') }));
   });
   const at = words.indexOf(command.name());
