@@ -7,7 +7,7 @@ import { etcdKeyOf, NO_LEASE } from '../../../database/commands/etcd/layout.js';
 import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import { isClientLock, isEtcdLock, LEASE_PREFIX, Leases, lockKindOf } from '../../../encoding/import/lock-names.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
-import { keyspaceState, readEtcd, throwUnless, type KeyspaceState } from '../etcd/keyspace-calls.js';
+import { keyspaceState, readEtcd, type KeyspaceState } from '../etcd/keyspace-calls.js';
 import { KeyCount } from './conditional-writes.js';
 
 /** A rate limit charges this many keys as one request, and an etcd Txn takes at most 128. */
@@ -16,14 +16,11 @@ export const KEYS_PER_READ = 100;
 export class LockFilter {
   /** The keys of locks that differ from the restored state. */
   readonly skipped = new KeyCount();
-  /** These keys are restored, although they were locks if they had a lease. */
-  readonly doubtful = new KeyCount();
   /** The leases that the skipped keys had in the backup. */
   readonly pastLeases = new Set<LeaseId>();
   readonly #client: CairnClient;
   readonly #historyAt: number | null;
   #keyspaceState: Promise<KeyspaceState> | null = null;
-  #leasesInHistory: Promise<Leases> | null = null;
 
   /** Values from the history lack their leases, so the filter reads those at the revision `historyAt`. */
   constructor(client: CairnClient, historyAt: number | null = null) {
@@ -71,16 +68,7 @@ export class LockFilter {
     } catch (error) {
       // The keyspace has not changed since that revision, so the keys were what they are now.
       if (error instanceof ClientError && error.extra['etcd'] === 'future_revision') return [];
-      throwUnless('compacted', error);
-      // Below a compaction, a leader up to release 0.7.0 shows only which leases existed.
-      const leases = await (this.#leasesInHistory ??= readLeases(this.#client, this.#historyAt));
-      return differences.filter(({ past: { key, value }, nowRevision }) => {
-        const name = key.toString('latin1');
-        if (nowRevision !== 0 || leases.possibleHolders(name).length === 0) return false;
-        if (leases.verdictOf(name, value?.bytes) === 'lock') return true;
-        this.doubtful.add(key);
-        return false;
-      });
+      throw error;
     }
   }
 
@@ -103,10 +91,9 @@ export async function entriesOf(client: CairnClient, keys: readonly Buffer[]): P
   });
 }
 
-export async function readLeases(client: CairnClient, at?: number): Promise<Leases> {
+export async function readLeases(client: CairnClient): Promise<Leases> {
   const leases = new Leases();
-  for await (const { key } of client.rangeKeys({ prefix: LEASE_PREFIX, ...(at !== undefined && { at }) }))
-    leases.add(key);
+  for await (const { key } of client.rangeKeys({ prefix: LEASE_PREFIX })) leases.add(key);
   return leases;
 }
 

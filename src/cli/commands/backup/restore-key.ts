@@ -32,7 +32,7 @@ export async function runRestoreKey(terminal: Terminal, text: string, options: R
         message: 'is left alone, because it belongs to a lock or an election',
       };
     }
-    sayLocks(terminal, locks, 'the history');
+    sayLocks(terminal, locks);
     return old === null ? remove(client, key, current, options) : putAgain(client, key, old, current, options);
   });
   say(terminal, `${name} ${message}`);

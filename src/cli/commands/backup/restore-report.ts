@@ -19,7 +19,7 @@ export async function report(
   const locks = result.locks?.skipped;
   if (isDry) sayChanges(terminal, 'would', result);
   sayKeys(terminal, 'skipped, because other clients changed them:', changed);
-  if (result.locks) sayLocks(terminal, result.locks, 'the history');
+  if (result.locks) sayLocks(terminal, result.locks);
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
   const lockCount = locks?.count && { locks: locks.count };
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, ...lockCount, revision })}\n`);
@@ -49,12 +49,8 @@ export function sayChanges(terminal: Terminal, verb: 'would' | 'will', { written
   sayKeys(terminal, `${verb} delete`, deleted);
 }
 
-/** `source` names where the values come from. */
-export function sayLocks(terminal: Terminal, locks: Record<'skipped' | 'doubtful', KeyCount>, source: string): void {
-  sayKeys(terminal, 'left alone, because they belong to locks or elections:', locks.skipped);
-  if (locks.doubtful.count === 0) return;
-  sayKeys(terminal, `named like locks, but ${source} does not record whether they had a lease:`, locks.doubtful);
-  say(terminal, 'these keys are written without a lease and never expire, so delete them if they are locks');
+export function sayLocks(terminal: Terminal, { skipped }: { readonly skipped: KeyCount }): void {
+  sayKeys(terminal, 'left alone, because they belong to locks or elections:', skipped);
 }
 
 export function sayKeys(terminal: Terminal, what: string, { count, first }: KeyCount): void {

@@ -45,7 +45,7 @@ export interface Past extends Pick<PastState, 'changed' | 'span' | 'unchanged' |
 
 export type Written = Pick<ConditionalWrites, 'written' | 'deleted' | 'same' | 'changed'> & {
   readonly failed: number;
-  readonly locks?: Pick<LockFilter, 'skipped' | 'doubtful' | 'pastLeases'>;
+  readonly locks?: Pick<LockFilter, 'skipped' | 'pastLeases'>;
 };
 
 /** Writes a past state into a cluster. Rejects with a NotServingError when the cluster is unavailable. */

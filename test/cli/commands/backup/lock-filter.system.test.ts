@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { LockFilter } from '../../../../src/cli/commands/backup/lock-filter.js';
 import { keyspaceRevision, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
 import type { Item } from '../../../../src/cli/commands/transfer/import/format.js';
 import { ImportLocks } from '../../../../src/cli/commands/transfer/import/import-locks.js';
 import { CALLS_OF } from '../../../../src/client/calls.js';
-import { AuthError, ClientError, type CairnClient } from '../../../../src/client/index.js';
+import { AuthError, type CairnClient } from '../../../../src/client/index.js';
 import { until } from '../../../integration/data-directory.js';
 import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
 import { changes, keyspaceNode, LEASE } from '../etcd/keyspace-node.js';
@@ -130,24 +129,6 @@ test('after a compaction, the lease of the past version decides, whatever the ke
     await cairn('restore', ...words, '--at', at);
     assert.deepEqual(Object.keys(await list()), words.length === 2 ? data : [words[0]!.slice('{etcd}'.length)]);
   }
-});
-
-test('if a leader cannot show past leases, a restore writes and names the keys that may be data', async (t) => {
-  const { client, cairn } = await keyspaceNode(t);
-  await cairn('etcd', 'enable');
-  for (const ID of [7n, ENDED_LEASE]) await writeEtcd(client, { grant: { ID, TTL: 3600 } });
-  const at = (await client.put('mark', 1)).revision;
-  const names = [`/job/${ENDED_LEASE.toString(16)}`, '/orders/7', '/orders/8', '/team/leader'].map(
-    (name) => `{etcd}${name}`,
-  );
-  const value = { bytes: Buffer.from('1'), contentType: 'application/json' };
-  const page = names.map((name) => ({ past: { key: Buffer.from(name), revision: at, value }, nowRevision: 0 }));
-  const compacted = new ClientError('invalid_request', 'compacted', 'refused', { extra: { etcd: 'compacted' } });
-  // The filter reads the state of the keyspace, the present keys, and then the past keys.
-  t.mock.method(CALLS_OF.get(client)!, 'unary').mock.mockImplementationOnce(() => Promise.reject(compacted), 2);
-  const locks = new LockFilter(client, at);
-  assert.deepEqual(await locks.withoutLocks(page), page.slice(1));
-  assert.deepEqual(locks.doubtful.first.map(String), [names[1], names[3]]);
 });
 
 test('Rule imports-leave-locks: no import writes a lock, or changes a held lock or its queue', async (t) => {

@@ -3,7 +3,7 @@
 import { equalRanges } from '../../../../base/bytes.js';
 import { AuthError, type CairnClient } from '../../../../client/index.js';
 import { FileLocks, lockKindOf, type Leases } from '../../../../encoding/import/lock-names.js';
-import type { Terminal } from '../../../terminal/output.js';
+import { say, type Terminal } from '../../../terminal/output.js';
 import { KeyCount } from '../../backup/conditional-writes.js';
 import { KEYS_PER_READ, LockFilter, readLeases } from '../../backup/lock-filter.js';
 import { sayKeys, sayLocks } from '../../backup/restore-report.js';
@@ -76,7 +76,10 @@ export class ImportLocks {
   }
 
   report(terminal: Terminal): void {
-    sayLocks(terminal, { skipped: this.skipped, doubtful: this.#doubtful }, 'the file');
+    sayLocks(terminal, this);
+    sayKeys(terminal, 'named like locks, but the file does not record whether they had a lease:', this.#doubtful);
+    if (this.#doubtful.count > 0)
+      say(terminal, 'these keys are written without a lease and never expire, so delete them if they are locks');
     if (this.#cluster === null) return;
     sayKeys(terminal, 'written without a check for held locks, because reads were forbidden:', this.#cluster.unchecked);
   }
