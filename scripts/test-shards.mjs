@@ -38,8 +38,7 @@ export const IN_EVERY_SHARD = [
   'sim/cluster/power-cut.',
   'sim/cluster/run.',
   'sim/cluster/snapshot-install.',
-  // The data, the programs and the nodes of earlier releases.
-  'client/releases/',
+  // The data and the nodes of earlier releases.
   'server/node/format-1/',
   'sim/cluster/cluster-version.',
   'sim/cluster/upgrade-data.',

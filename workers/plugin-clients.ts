@@ -19,7 +19,7 @@ class NodeClient extends CairnClient implements SharedClient {
 
 /** The node forwards calls to their leaders, so a client needs one connection and one name to trust. */
 export function newClient({ endpoint, tls }: StartMessage, token: Token): SharedClient {
-  const options: ClientOptions<Token> = {
+  const options: ClientOptions = {
     endpoints: [endpoint],
     routing: false,
     clientName: PLUGIN_CLIENT_NAME,

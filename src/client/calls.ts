@@ -10,7 +10,7 @@ import { Failover } from './connection/failover.js';
 import { found } from './found.js';
 import { KnownCluster } from './connection/known-cluster.js';
 import { Leaders } from './connection/leaders.js';
-import type { CallOptions, ClientOptions, Token } from './options.js';
+import type { CallOptions, ClientOptions } from './options.js';
 import type { ClientPorts } from './client-ports.js';
 import { PendingWrites, type VersionsOf } from './pending-writes.js';
 import { type Channels, EndpointPool } from './connection/pool.js';
@@ -53,7 +53,7 @@ export class Calls {
   #onIdle: (() => void) | null = null;
   isClosed = false;
 
-  constructor(options: ClientOptions<Token>, ports: ClientPorts) {
+  constructor(options: ClientOptions, ports: ClientPorts) {
     const {
       deadlineMs = DEFAULT_DEADLINE_MS,
       connectTimeoutMs = 5000,

@@ -59,7 +59,6 @@ import type {
   RangePageOptions,
   ReadOptions,
   SchemaOptions,
-  Token,
   TouchOptions,
   TransactionOptions,
   TxnRequest,
@@ -137,7 +136,7 @@ export class BinaryClient {
   readonly #transactionQueues = new TransactionQueues();
   #disconnected: Promise<void> | null = null;
 
-  constructor(options: ClientOptions<Token>, ports: ClientPorts) {
+  constructor(options: ClientOptions, ports: ClientPorts) {
     this.#calls = new Calls(options, ports);
     this.#locks = new Locks(this.#lockCalls(), ports);
     CALLS_OF.set(this, this.#calls);

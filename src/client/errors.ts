@@ -12,12 +12,7 @@ import { shareAcrossCopies } from './class-identity.js';
  */
 export type Outcome = 'not_executed' | 'refused' | 'unknown';
 
-/**
- * Programs of release 0.1.0 take every member for a scalar, and later ones read the list
- * `violations`. Only `any` allows both. `SchemaError.violations` has the list with its type.
- */
-// oxlint-disable-next-line typescript/no-explicit-any
-type Extra = Readonly<Record<string, string | number | boolean>> & { readonly violations?: any };
+type Extra = Readonly<Record<string, string | number | boolean>> & { readonly violations?: readonly Violation[] };
 
 /** The base class of the errors that calls reject with. An aborted call rejects with the signal's reason instead. */
 export class ClientError extends Error {

@@ -16,11 +16,11 @@ import { shareAcrossCopies } from './class-identity.js';
 import { BinaryClient } from './client.js';
 import { cloneSafeRandom } from './clone-safe-random.js';
 import { invalid } from './errors.js';
-import type { ClientOptions, TlsFiles, Token } from './options.js';
+import type { ClientOptions, TlsFiles } from './options.js';
 
 export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError if the options are invalid. */
-  constructor(options: ClientOptions<Token>) {
+  constructor(options: ClientOptions) {
     checkMembers(options, CALL_OPTIONS.client, 'options');
     refusePlainToken(options);
     // A client that waits before it connects again must keep the process alive.
@@ -41,7 +41,7 @@ export class CairnClient extends BinaryClient {
 shareAcrossCopies({ CairnClient });
 
 /** A program that forgets `tls` would send its token as plain text, before a node could object. */
-function refusePlainToken({ endpoints, token, tls }: ClientOptions<Token>): void {
+function refusePlainToken({ endpoints, token, tls }: ClientOptions): void {
   const remote = token && tls === undefined ? firstRemote(endpoints) : undefined;
   if (remote === undefined) return;
   const remedy = 'set options.tls, or `tls: false` if the cluster has no TLS and you trust the network';

@@ -16,7 +16,7 @@ import { revisionToMs } from '../base/times.js';
 import { NodeClock } from '../platform/node-clock.js';
 import { AuthError, CairnClient, type CallOptions, type RawEntry } from './index.js';
 import { isUnmarkedEnvelope, withMark, withoutMark } from './keyv-envelope.js';
-import type { ClientOptions, Token } from './options.js';
+import type { ClientOptions } from './options.js';
 import { OutageGuard } from './outage-guard.js';
 import { putTtlOf, putText, entryText } from './stored-text.js';
 
@@ -77,7 +77,7 @@ export class KeyvCairn {
   readonly #earlierNamespaces = new Set<string>();
 
   /** Takes a client that the program has, or the options for a new one. */
-  constructor(connection: CairnClient | ClientOptions<Token>, { legacyKeys = false }: KeyvCairnOptions = {}) {
+  constructor(connection: CairnClient | ClientOptions, { legacyKeys = false }: KeyvCairnOptions = {}) {
     const isClient = connection instanceof CairnClient;
     this.#isOwnClient = !isClient;
     this.#client = isClient ? connection : new CairnClient({ maxBackoffMs: MAX_BACKOFF_MS, ...connection });

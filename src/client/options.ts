@@ -4,20 +4,14 @@ export type Key = string | Uint8Array;
 /** An authentication token, or a function that returns the token for each new connection. */
 export type Token = string | (() => string | Promise<string>);
 
-/**
- * The constructor takes `ClientOptions<Token>`. Without the argument `token` has no type: programs
- * of release 0.1.0 read it as a string, later ones assign a function, and no other type allows
- * both.
- */
-// oxlint-disable-next-line typescript/no-explicit-any
-export interface ClientOptions<GivenToken extends Token = any> {
+export interface ClientOptions {
   /** The addresses of nodes, as `host:port`. If a node is down, hangs or can't serve, the client tries the next. */
   readonly endpoints: readonly string[];
   /**
    * The token for a cluster with authentication. A function is called for each new connection, so it can read a file or
    * ask an identity provider again. The client reconnects when its token expires or is revoked.
    */
-  readonly token?: GivenToken;
+  readonly token?: Token;
   /**
    * Connects with TLS. `true` trusts the certificate authorities that Node.js trusts. A node's certificate must name
    * the host of its endpoint, or `serverName`. With a `token` and an endpoint on another machine, this option is

@@ -1,10 +1,10 @@
 /** The published entry `cairn-kv/unstorage`: a driver for unstorage, which Nuxt and Nitro use. */
 import { CairnClient, HistoryGoneError } from './index.js';
-import type { ClientOptions, PutOptions, Token } from './options.js';
+import type { ClientOptions, PutOptions } from './options.js';
 import type { RawEntry } from './results.js';
 import { putTtlOf, putText, entryText } from './stored-text.js';
 
-export interface CairnDriverOptions extends ClientOptions<Token> {
+export interface CairnDriverOptions extends ClientOptions {
   /** All keys of the storage begin with this and a colon. The cluster may have other data. */
   readonly base: string;
   /** The time to live in seconds of items that have none of their own. */

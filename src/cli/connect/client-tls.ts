@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { firstRemote } from '../../base/host-name.js';
-import type { ClientOptions, TlsFiles, Token } from '../../client/options.js';
+import type { ClientOptions, TlsFiles } from '../../client/options.js';
 import { rereader } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
@@ -25,7 +25,7 @@ export function addClientTlsOptions(command: Command): Command {
 /** Where a client connects, and with which credentials. Throws a UsageError if others could read the token. */
 export function clientAccess(
   options: AccessOptions & ClientTlsOptions & { readonly endpoints: string },
-): Pick<ClientOptions<Token>, 'endpoints' | 'token' | 'tls'> {
+): Pick<ClientOptions, 'endpoints' | 'token' | 'tls'> {
   const { token, isPlain } = options;
   const endpoints = options.endpoints.split(',').map((endpoint) => endpoint.trim());
   const { tls = false } = clientTls(options);
