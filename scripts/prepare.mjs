@@ -278,11 +278,6 @@ function writeEntries() {
   const write = (name, text) => fs.writeFileSync(path.join(root, ENTRIES, name), text);
   write('client.js', "export * from '../src/client/index.js';\n");
   write('plugin.js', "export * from '../src/plugins/runtime/index.js';\n");
-  // Programs that were written against a checkout of 0.2.0 import the plugin API from this path.
-  fs.mkdirSync(path.join(root, 'dist/src/plugin'), { recursive: true });
-  for (const name of ['index.js', 'index.d.ts']) {
-    write(`../src/plugin/${name}`, "export * from '../plugins/runtime/index.js';\n");
-  }
   write('keyv.js', "export * from '../src/client/keyv.js';\n");
   const driver = "from '../src/client/unstorage.js';\n";
   write('unstorage.js', `export * ${driver}export { default } ${driver}`);

@@ -1,7 +1,6 @@
 import { parseArgs } from 'node:util';
 import { MUTATIONS, plantMutations, type Mutation } from '../src/base/mutations.js';
 import { campaign, runSeed, Totals, type Seeds } from './cluster/campaign.js';
-import { withAlias } from './cluster/counter-aliases.js';
 import { FEATURES, type Features } from './cluster/features/features.js';
 import { describeFeatures } from './cluster/features/meetings.js';
 import { FAULTS_MS, type RunResult } from './cluster/run.js';
@@ -241,10 +240,8 @@ function totalsJson(
     simulatedHours: virtualMs / 3_600_000,
     operations,
     answered,
-    reached: Object.fromEntries(
-      reached.counts().flatMap(([name, count]) => withAlias(name).map((each) => [each, count])),
-    ),
-    unreached: unreached.flatMap(withAlias),
+    reached: Object.fromEntries(reached.counts()),
+    unreached,
     features: meetings.sets(),
     partitions: partitionCounts,
   };
