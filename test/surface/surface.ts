@@ -1,7 +1,6 @@
 /**
- * The public surface of Cairn: all that a program can depend on by its name. Each line is one fact that a
- * later release must keep, so a compatible change only ever adds lines. They come from the built code
- * and from a running node. public-surface.txt has the lines of all releases.
+ * The public surface of Cairn: all that a program can depend on by its name, one fact on each line. The lines come
+ * from the built code and from a running node. public-surface.txt lists them, so that a commit shows each change.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,23 +22,9 @@ const root = projectRoot();
 
 export const SURFACE_FILE = 'test/surface/public-surface.txt';
 
-export function listedSurface(): string[] {
-  return readFileSync(join(root, SURFACE_FILE), 'utf8').match(/[^\r\n]+/g) ?? [];
-}
-
-/** Each line once, by UTF-16 code units, which no locale changes. */
-export function sorted(lines: Iterable<string>): string[] {
-  return [...new Set(lines)].toSorted();
-}
-
-/** The lines of `these` that `those` lack. */
-export function without(these: readonly string[], those: readonly string[]): string[] {
-  const known = new Set(those);
-  return these.filter((line) => !known.has(line));
-}
-
+/** Has each line once, sorted by UTF-16 code units, which no locale changes. */
 export async function builtSurface(): Promise<string[]> {
-  return sorted([
+  const lines = new Set([
     ...(await ofCommand()),
     ...Object.values(OPTIONS).flatMap(({ flag }) => [`config ${flag}`, `variable ${environmentName(flag)}`]),
     ...Object.entries(EXIT_CODES).map(([meaning, code]) => `exit ${code} ${meaning}`),
@@ -47,6 +32,7 @@ export async function builtSurface(): Promise<string[]> {
     ...ofDeclarations(),
     ...protobufLines(readFileSync(join(root, 'proto/client.proto'), 'utf8')),
   ]);
+  return [...lines].toSorted();
 }
 
 async function ofCommand(): Promise<string[]> {
