@@ -12,10 +12,9 @@ import { PLAIN } from './base/key-id.js';
 import type { Logger } from './base/logger.js';
 import type { KeyList } from './encoding/codec/encryption-keys.js';
 import type { Config } from './server/config/options.js';
-import { isOpenSinceFormat1, isReachable } from './server/config/checks.js';
+import { isReachable } from './server/config/checks.js';
 import { defaultSizes, LARGE_MACHINE, MIN_MEMORY_SHARE, type Machine } from './server/config/default-sizes.js';
 import { EDGE_SIZES, isEdge } from './server/config/mirror.js';
-import { forgetFormat1 } from './replication/cluster/members/node-identity.js';
 import { readCheckedIdentity } from './server/node/claim-identity.js';
 import { bufferPool } from './base/pooled-buffer.js';
 import { memoryAccount } from './server/node/memory-account.js';
@@ -121,10 +120,6 @@ const VERSION = (
 const CLOSING_MS = 500;
 /** An edge ends the threads of a pool that has had no job for this long. */
 const EDGE_IDLE_MS = 5000;
-const OPEN_SINCE_FORMAT_1 =
-  'THIS NODE IS OPEN TO THE NETWORK: it has no TLS, and without users anyone who reaches a port may read, ' +
-  'change and delete all data. This is allowed only because its data directory comes from format 1. ' +
-  'Turn on TLS and users (docs/operate/security.md), or confirm with --insecure that you trust the network';
 const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
 
 /**
@@ -158,8 +153,6 @@ export async function startNode(
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
   readCheckedIdentity(disk.blocking, options);
-  const isOpen = isOpenSinceFormat1(config);
-  if (isOpen) logger.warn({ host: config.host, managementHost: config.managementHost }, OPEN_SINCE_FORMAT_1);
   const open: (() => Promise<void> | void)[] = [];
   const closeAll = async (): Promise<void> => {
     for (let close = open.pop(); close !== undefined; close = open.pop()) await close();
@@ -191,7 +184,7 @@ export async function startNode(
       clientPort: () => clients?.clientPort ?? 0,
       servedRequests: () => metrics.traffic.series,
       access: {
-        isForced: !config.insecure && !isOpen && isReachable(config),
+        isForced: !config.insecure && isReachable(config),
         // A mirror has its users from its source, which also decides whether they need tokens.
         expectsUsers: (adminPassword !== undefined || foreignKeys !== null) && config.mirrorFrom.length === 0,
         createsAdministrator: adminPassword !== undefined,
@@ -245,7 +238,7 @@ async function openReopeningNode(
   onFatal: (error: Error) => void,
   options: Omit<NodeOptions, PortOptions>,
 ): Promise<ReopeningNode> {
-  const { disk, clock, logger } = ports;
+  const { clock, logger } = ports;
   // The block reader's thread would take as much memory as the whole cache of such a node.
   const isSmallEdge = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
   const isSmall = isSmallEdge || config.scanWorkers === 0;
@@ -303,7 +296,6 @@ async function openReopeningNode(
     },
   });
   open.push(() => node.close());
-  if (tls !== null && node.current.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
   tls?.followMembers(() => (node.current.membership.map?.nodes ?? node.current.identity.members).length > 1);
   return node;
 }

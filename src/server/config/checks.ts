@@ -3,7 +3,6 @@
 
 import { CairnError } from '../../base/errors.js';
 import { hostName, isLoopback } from '../../base/host-name.js';
-import { storedIdentity } from './earlier-reading.js';
 import { checkMirror } from './mirror.js';
 import { OPTIONS, type Config } from './options.js';
 
@@ -99,24 +98,6 @@ export function isReachable({ host, managementHost }: Pick<Config, 'host' | 'man
   return !isLoopback(hostName(host)) || !isLoopback(hostName(managementHost));
 }
 
-/**
- * Whether the node serves the network without TLS and tokens although `--insecure` is not given.
- * The release of data format 1 had neither, so its directories start with their old flags.
- */
-export function isOpenSinceFormat1(config: Config): boolean {
-  return !config.insecure && config.tlsCert === '' && isReachable(config) && format1State(config.dataDir) !== null;
-}
-
-/**
- * Whether a data directory has format 1, or had it before its upgrade. Null if it is any other, or
- * can't be read.
- */
-export function format1State(dataDir: string): 'due' | 'upgraded' | null {
-  const identity = storedIdentity(dataDir);
-  if (identity !== null && identity.format < 2) return 'due';
-  return identity?.upgradedFrom === 1 ? 'upgraded' : null;
-}
-
 function checkAccess(config: Config): void {
   const { host, managementHost, insecure, tlsCert, peerTls, jwtKeys, jwtIssuer, jwtAudience } = config;
   const names = { 'jwt-keys': jwtKeys, 'jwt-issuer': jwtIssuer, 'jwt-audience': jwtAudience };
@@ -132,7 +113,6 @@ function checkAccess(config: Config): void {
   const isPlain = /^http:\/\//i.test(jwtKeys) && !isHere;
   if (isPlain) throw new CairnError('configuration', '--jwt-keys: expected https:// or a file, found http://');
   if (insecure || !isReachable(config) || (tlsCert !== '' && peerTls === 'required')) return;
-  if (isOpenSinceFormat1(config)) return;
   const [flag, address] = isLoopback(hostName(host)) ? ['management-host', managementHost] : ['host', host];
   const found = tlsCert === '' ? 'no --tls-cert' : `--peer-tls ${peerTls}`;
   throw new CairnError(

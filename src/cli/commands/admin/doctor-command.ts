@@ -8,7 +8,7 @@ import { readSystemFile } from '../../../platform/process/machine-limits.js';
 import { diskSpaceSync } from '../../../platform/disk/disk-space.js';
 import { isOutOfSpace } from '../../../ports/disk.js';
 import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
-import { format1State } from '../../../server/config/checks.js';
+import { storedIdentity } from '../../../server/config/earlier-reading.js';
 import { HTTP_SERVERS, type HttpServerName } from '../../../server/config/options.js';
 import { descriptorLimit } from '../../../platform/disk/descriptor-reserve.js';
 import { chooseServer } from '../../../platform/http/choose-server.js';
@@ -271,7 +271,7 @@ function portFinding(host: string, port: number): Promise<Finding> {
 
 /** What the next start does to a data directory of format 1. Null for any other directory. */
 export function format1Warning(dataDir: string): string | null {
-  if (format1State(dataDir) !== 'due') return null;
+  if ((storedIdentity(dataDir)?.format ?? 2) >= 2) return null;
   const dataBytes = bytesOf(path.join(dataDir, 'tables'), '.sst') + bytesOf(path.join(dataDir, 'log'), '.log');
   const [needed, free] = [Math.ceil(dataBytes / MIB), Math.floor(diskSpaceSync(dataDir).freeBytes / MIB)];
   return (

@@ -48,8 +48,6 @@ export interface NodeIdentity {
    * was acknowledged before that.
    */
   readonly logId: string;
-  /** The directory comes from data format 1, which had no TLS and no authentication, and has never run with TLS. */
-  readonly upgradedFrom?: 1;
   /**
    * The names of all encryption keys that files may use, plus `plain` if a file may be unencrypted
    * (node/keys-in-use.ts). Absent in a directory that was never encrypted.
@@ -189,12 +187,4 @@ export function changeIdentity(
   const changed = change(stored);
   writeIdentity(disk, directory, changed);
   return changed;
-}
-
-/**
- * Removes the exemption that lets a directory upgraded from format 1 serve the network without TLS. Otherwise
- * accidentally omitting the TLS options would also disable the authentication that they enforce.
- */
-export function forgetFormat1(disk: SyncDisk, directory: string): void {
-  changeIdentity(disk, directory, ({ upgradedFrom: _, ...identity }) => identity);
 }

@@ -55,7 +55,7 @@ export async function upgradeFormat1(options: UpgradeOptions, old: OldIdentity):
     await exchangeTables(disk, dataDir, prepared);
     exchangeSegments(disk.blocking, dataDir, prepared);
   }
-  const identity: NodeIdentity = { ...kept, format: UPGRADED, upgradedFrom: 1 };
+  const identity: NodeIdentity = { ...kept, format: UPGRADED };
   writeIdentity(disk.blocking, dataDir, identity);
   logger.info({ dataDir, elapsedMs: Math.round(clock.monotonicMs() - startedMs) }, 'the data was upgraded to format 2');
   return identity;

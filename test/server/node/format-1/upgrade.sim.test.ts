@@ -96,7 +96,7 @@ async function checkNode(machine: SimMachine, old: OldDirectory, compacts = fals
   assert.deepEqual(states, [state, state]);
   assert.ok(node.log.clockBound >= old.clockBound);
   assert.equal(node.membership.map?.nodes.length, old.members.length);
-  assert.deepEqual([identityOn(machine).format, identityOn(machine).upgradedFrom], [LOWEST_VERSION, 1]);
+  assert.equal(identityOn(machine).format, LOWEST_VERSION);
   const applied = old.versions.filter((version) => isAlone || !old.uncommitted.includes(version));
   if (compacts) await machine.scheduler.run(node.engine.compact());
   await machine.scheduler.run(checkRows(node, applied));
