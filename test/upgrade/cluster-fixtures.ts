@@ -13,7 +13,7 @@ import { packFixture, unpackFixture } from './fixtures.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { RELEASES } from './releases.js';
 import { LATER, readState, type State } from './stored-state.js';
-import { identityOf, killAtIdentity, untilVersion } from './upgrade-data.js';
+import { identityOf, killAtIdentity } from './upgrade-data.js';
 import { checkUsers, writeUsers, type Users } from './users.js';
 import { answeredOf, flush, send, writeValues, type Answered } from './write-data.js';
 
@@ -105,9 +105,10 @@ export async function writeCluster(nodes: Nodes, build: Build, shape: ClusterSha
   return { state, users, answered };
 }
 
-/** The running nodes must be at version 20, serve all that was written, and take writes. */
+/** The nodes are ready. They must be at version 20, serve all that was written, and take writes. */
 export async function checkCluster(nodes: Nodes, { state, users, answered }: WrittenCluster): Promise<void> {
-  await untilVersion(nodes, LOWEST_VERSION);
+  // An operator removes the flag as soon as a node is ready.
+  for (const node of nodes.names) assert.equal(identityOf(nodes, node).clusterVersion, LOWEST_VERSION);
   const client = nodes.client(TODAY);
   assert.deepEqual(await readState(client), state);
   await checkUsers(nodes, users);

@@ -47,6 +47,8 @@ export interface NodeServiceOptions
   readonly reachesPeer: () => boolean;
   /** Returns why the ports refuse new connections, or null. */
   readonly connectionProblem?: () => string | null;
+  /** Whether the next start would still need `--upgrade-data`. An operator removes that flag when the node is ready. */
+  readonly isRaising?: () => boolean;
   readonly status: () => NodeStatus;
 }
 
@@ -206,6 +208,7 @@ export class NodeService implements LocalService {
     const { missingMembers } = this.#host;
     const { lostFile } = this.#host.proposing;
     const accessProblem = this.#options.accessProblem();
+    const isRaising = this.#options.isRaising?.() ?? false;
     const leaders =
       missingMembers.length > 0
         ? `a new node starts only after it has connected to each initial member: it waits for ${missingMembers.join(', ')}`
@@ -213,7 +216,7 @@ export class NodeService implements LocalService {
           ? `${leaderless} ${leaderless === 1 ? 'partition has' : 'partitions have'} no leader`
           : `leads ${led} of ${this.#groups.length} ${this.#groups.length === 1 ? 'partition' : 'partitions'}`;
     return {
-      ready: !this.#draining && isLed && accessProblem === null && lostFile === null,
+      ready: !this.#draining && isLed && accessProblem === null && lostFile === null && !isRaising,
       connectionProblem: this.#options.connectionProblem?.() ?? null,
       laggingReplicas: this.#host.catchUp.laggingCount,
       checks: [
@@ -222,6 +225,7 @@ export class NodeService implements LocalService {
         { name: 'writes', ok: refusal === null, detail: refusal?.message ?? 'accepted' },
         { name: 'rights', ok: accessProblem === null, detail: accessProblem?.message ?? 'known' },
         { name: 'files', ok: lostFile === null, detail: lostFile?.message ?? 'in place' },
+        ...(isRaising ? [{ name: 'version', ok: false, detail: '--upgrade-data waits for a majority' }] : []),
       ],
     };
   }

@@ -167,6 +167,7 @@ export async function openServiceLayer(
     writer,
     transactions,
     accessProblem: () => access.problem,
+    isRaising: () => version.isRaising,
     reachesPeer: () => peers.peerIds.some((nodeId) => peers.isResponding(nodeId)),
     status: () =>
       nodeStatus({

@@ -5,8 +5,8 @@
 //    new files for damage. From then on the node runs at the lowest version, and refuses peers below it.
 // 2. The first leader of the meta group writes the version into the map, and each node stores it as `clusterVersion`.
 //
-// Until step 2, every start needs the flag. A node that was raised by mistake, beside running old peers, therefore
-// still has their cluster version, and can return to them with a release from 0.9.0 to 0.11.0.
+// Until step 2, the node is not ready, and every start needs the flag. A node that was raised by mistake, beside running
+// old peers, therefore still has their cluster version, and can return to them with a release from 0.9.0 to 0.11.0.
 
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -48,7 +48,7 @@ export async function raiseDirectory(options: UpgradeOptions, stored: NodeIdenti
   }
   logger.info(
     { dataDir, format: identity.format },
-    'the data format was raised; keep --upgrade-data until this node logs that the cluster version was raised',
+    'the data format was raised; keep --upgrade-data until this node is ready',
   );
   return identity;
 }

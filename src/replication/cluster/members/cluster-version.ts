@@ -46,6 +46,11 @@ export class ClusterVersion implements Features {
     return Math.max(this.#known, LOWEST_VERSION);
   }
 
+  /** True until the map has the version to which `--upgrade-data` raises this node. */
+  get isRaising(): boolean {
+    return this.#known < LOWEST_VERSION;
+  }
+
   has(feature: Feature): boolean {
     return (bugPlanted('version-features-at-once') ? this.highest : this.current) >= FEATURE_VERSIONS[feature];
   }
