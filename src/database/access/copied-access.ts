@@ -8,7 +8,10 @@ import { ed25519Keys, issuerOf, publicKeyText } from './jwt.js';
 
 /** The users and roles that a source sends to its mirrors. `trusted` includes the source's own public keys. */
 export interface CopiedAccess extends Required<Omit<AuthConfig, 'keys'>> {
-  /** A source of release 0.11.0 or earlier omits the range rules from `roles`, and sends their roles complete here. */
+  /**
+   * Complete copies of the roles that have range rules. `roles` omits those rules, because a mirror of an earlier
+   * release would reject the whole copy. Such a mirror ignores this member, and so grants fewer rights than its source.
+   */
   readonly rolesWithRanges?: AuthConfig['roles'];
 }
 
@@ -18,11 +21,13 @@ const PUBLIC_KEY = /^[\w-]{43}$/;
 
 export function exportAccess(config: AuthConfig, clusterId: string, isStandby: boolean): CopiedAccess {
   const { epoch, isEnabled, users, roles, tokens, revoked, keys, trusted = [] } = config;
+  const rolesWithRanges = roles.filter(({ allow }) => allow.some((rule) => 'start' in rule));
   return {
     epoch,
     isEnabled,
     users: isStandby ? users : users.map(withoutHash),
-    roles,
+    roles: roles.map((role) => ({ ...role, allow: role.allow.filter((rule) => !('start' in rule)) })),
+    ...(rolesWithRanges.length > 0 && { rolesWithRanges }),
     tokens,
     revoked,
     trusted: [...trusted, ...keys.map((key) => publicPartOf(key, clusterId))],
