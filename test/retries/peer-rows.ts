@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import type { Host } from '../../sim/cluster/host.js';
 import { keyed, named, put, putOf, write, type WriteTarget } from '../../sim/writing.js';
 import { CairnError } from '../../src/base/errors.js';
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import type { AccessChange } from '../../src/database/access/auth-config.js';
 import type { Command } from '../../src/database/commands/command.js';
 import { hashKey } from '../../src/database/commands/key.js';
@@ -15,6 +14,7 @@ import type { NodeState } from '../../src/replication/cluster/members/cluster-ma
 import { jsonCodec } from '../../src/replication/peers/rpc.js';
 import type { Node } from '../../src/server/node/node.js';
 import { changes } from '../cli/commands/etcd/keyspace-node.js';
+import { PRETEND_VERSION } from '../base/pretend-version.js';
 import { fencedRequest, PARTITIONS, requestSentOnce, type PeerStage, type Story } from './peer-stage.js';
 import { reads, type Row, type Rows } from './row.js';
 import type { SimTrial } from './slow-peers.js';
@@ -133,11 +133,10 @@ function splitStep(kind: string): Row<SimTrial> {
 
 async function startBeforeUpgrade(stage: PeerStage): Promise<void> {
   const { cluster } = stage;
-  for (const host of cluster.hosts) host.highestVersion = HIGHEST_VERSION - 1;
   await stage.start();
   for (const host of cluster.hosts) {
     cluster.kill(host, 'exit');
-    host.highestVersion = HIGHEST_VERSION;
+    host.highestVersion = PRETEND_VERSION;
   }
   await stage.start();
 }
@@ -268,7 +267,7 @@ export const PEER_ROWS: Rows<SimTrial> = {
   'peer UPGRADE': fencedRequest({
     start: startBeforeUpgrade,
     kind: 'upgrade',
-    call: async ({ caller }) => assert.equal(await caller.upgrade.run(), HIGHEST_VERSION),
+    call: async ({ caller }) => assert.equal(await caller.upgrade.run(), PRETEND_VERSION),
     later: (stage) => setWeight(3)(stage.leader, stage),
     state: ({ leader }) => leader.membership.map,
   }),

@@ -29,7 +29,8 @@ function coordinator(
 ): Coordinator {
   return new Coordinator({
     host: { refusalFor: () => null, now: () => 1, groups: { length: PARTITIONS } },
-    calls: { knowsLeaderOf: () => true },
+    // A transaction that is handed over gets no answer.
+    calls: { knowsLeaderOf: () => true, ask: () => new Promise(() => undefined) },
     records: { refusal: () => null },
     mirrorView: { wasMirrorSince: () => false },
     participants: { prepare, resolveAll: () => undefined },

@@ -213,7 +213,7 @@ test('Rule decided-once: the checker finds participants that do not look for the
 test('transactions that are not handed over queue for their key in one attempt', async (t) => {
   withoutBusyKeys(t);
   const world = await HotWorld.begun(3);
-  (await world.burst(world.cold.slice(0, 6), byKey)).forEach(answered);
+  (await world.burst(world.cold.slice(0, 6), (txn, i) => withRetry(txn, `queued-${i}`))).forEach(answered);
   assert.deepEqual([world.sum('attempts'), world.sum('handovers')], [6, 0]);
   assert.equal(await world.run(world.get(world.nodes[0]!, world.hot)), 6);
 });
