@@ -202,7 +202,7 @@ export class GroupHost {
       if (!isDirectoryOf(group.raft.configuration.member(sender) ?? from, from)) continue;
       const { type } = message;
       if (type === 'append' && this.#isBehind(group)) continue;
-      if (type === 'timeout_now' && !(this.#mayLead && this.health.acceptsGroupFrom(from.nodeId))) continue;
+      if (type === 'timeout_now' && !this.#mayLead) continue;
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
       } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {

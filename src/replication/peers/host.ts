@@ -41,8 +41,8 @@ export interface LinkListeners {
   readonly onClock?: (nodeId: string, clock: Revision) => void;
   /** Returns the report that accompanies this node's pings. */
   readonly health?: () => HealthReport;
-  /** Called for each ping. `report` is null if the peer's release sends none. */
-  readonly onHealth?: (nodeId: string, report: HealthReport | null) => void;
+  /** Called for each report, which accompanies each ping. */
+  readonly onHealth?: (nodeId: string, report: HealthReport) => void;
 }
 
 /** Tells a member's process from the processes that run on copies of its data directory. */

@@ -131,7 +131,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     } catch (error) {
       fault = refusalOf(error);
     }
-    if (health !== null || reader.ping > 0) this.#host.listeners.onHealth?.(nodeId, health);
+    if (health !== null) this.#host.listeners.onHealth?.(nodeId, health);
     // Messages that were fully decoded before an error are still delivered.
     const messages = reader.takeMessages();
     if (messages.length > 0) {

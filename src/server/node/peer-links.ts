@@ -123,7 +123,7 @@ export async function listen(
     health: () => host.health.report,
     onHealth: (peer, report) => {
       host.health.heard(peer, report);
-      if (report?.isStopping === true) host.leadership.abortTransfersTo(peer);
+      if (report.isStopping === true) host.leadership.abortTransfersTo(peer);
     },
     onRemoved: () => membership.leaveCluster(),
     onSplit: () => known.onSplit(),

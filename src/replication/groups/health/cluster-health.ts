@@ -159,23 +159,16 @@ export class ClusterHealth {
     return this.leaderRankOf(nodeId) === HEALTHY && !isDoubtful;
   }
 
-  /** A peer that sends reports knows if this node is slow, and then offers a group only for lack of a better node. */
-  acceptsGroupFrom(nodeId: string): boolean {
-    return this.ownRank === HEALTHY || this.#reports.has(nodeId);
-  }
-
-  /** `report` is null if the peer's release sends none. Such a peer counts as healthy. */
-  heard(nodeId: string, report: HealthReport | null): void {
+  heard(nodeId: string, report: HealthReport): void {
     const { clock, logger } = this.#options;
     this.#heardMs.set(nodeId, clock.monotonicMs());
     const wasHealthy = this.isHealthy(nodeId);
-    if (report === null) this.#reports.delete(nodeId);
-    else this.#reports.set(nodeId, report);
-    if (report?.isDiskFull) this.#fullPeers.add(nodeId);
+    this.#reports.set(nodeId, report);
+    if (report.isDiskFull) this.#fullPeers.add(nodeId);
     else this.#fullPeers.delete(nodeId);
     if (wasHealthy === this.isHealthy(nodeId)) return;
     // The peer's own log may be on the disk that hangs.
-    if (wasHealthy) logger.warn({ peer: nodeId, cause: report?.slowness?.cause }, 'peer is slow');
+    if (wasHealthy) logger.warn({ peer: nodeId, cause: report.slowness?.cause }, 'peer is slow');
     else logger.info({ peer: nodeId }, 'peer is no longer slow');
   }
 
@@ -188,10 +181,9 @@ export class ClusterHealth {
       this.#heardMs.delete(nodeId);
       this.#fullPeers.delete(nodeId);
     }
-    // A peer that sends no reports may be just as slow as this node.
     const peers = [...this.#heardMs.keys()]
       .filter((nodeId) => !this.#isGone(nodeId, nowMs))
-      .flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
+      .map((nodeId) => this.#peaksOf(nodeId));
     this.#checkLinks(nowMs);
     this.#peaks = measurement.peaks;
     const isAlone = this.#heardMs.size === 0 && links.peerIds.length === 0;

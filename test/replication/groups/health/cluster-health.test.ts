@@ -14,8 +14,7 @@ const FAST: Latencies = { cpu: 1, log: 1, tables: 1, network: 1 };
 
 /** A node with idle disks, whose ticks and peers the test controls. */
 class TickedNode {
-  /** Null stands for a release that sends no reports. */
-  peers: readonly (Latencies | null)[] = [FAST, FAST];
+  peers: readonly Latencies[] = [FAST, FAST];
   /** The nodes that the peers miss. */
   unreached: string[] = [];
   readonly warnings: string[] = [];
@@ -50,7 +49,7 @@ class TickedNode {
       this.#nowMs += TICK_MS + tickDelayMs;
       this.#cpuMs += cpuShare * (TICK_MS + tickDelayMs);
       const report = { slowness: null, unreached: this.unreached };
-      this.peers.forEach((peaks, i) => this.health.heard(`peer${i}`, peaks && { peaks, ...report }));
+      this.peers.forEach((peaks, i) => this.health.heard(`peer${i}`, { peaks, ...report }));
       const measurement = this.#sampler.tick();
       if (measurement !== null) this.health.measured(measurement);
       await Promise.resolve();
@@ -110,26 +109,6 @@ test('Rule slow-node-leads-nothing: each relapse doubles the recovery time, up t
     assert.deepEqual(node.health.slownessOf('self'), { cause: 'cpu', isRecovering: true });
     assert.ok(await node.run(2000));
   }
-});
-
-test('a node does not compare itself with the peers of a release that reports no latencies', async () => {
-  for (const peers of [
-    [null, null],
-    [null, FAST],
-  ]) {
-    const node = new TickedNode();
-    node.peers = peers;
-    assert.ok(await node.run(5000, 100));
-  }
-});
-
-test('a slow node refuses the groups of a peer whose health it does not know', async () => {
-  const node = new TickedNode();
-  node.peers = [null, FAST, FAST];
-  assert.ok(node.health.acceptsGroupFrom('peer0'));
-  await node.run(4000, 100);
-  assert.ok(!node.health.acceptsGroupFrom('peer0'));
-  assert.ok(node.health.acceptsGroupFrom('peer1'));
 });
 
 test('each interrupted recovery doubles the time until the node counts as recovering', async () => {
