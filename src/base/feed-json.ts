@@ -103,6 +103,4 @@ export interface FeedListJson {
   readonly items: readonly FeedJson[];
   /** The `--feed-allow` of the node that answers. */
   readonly allowed: readonly string[];
-  /** The cluster version allows no feeds yet. */
-  readonly needsUpgrade?: true;
 }

@@ -139,10 +139,7 @@ export interface SchemaReport extends List<InvalidValue>, Pick<SchemaChange, 'un
   readonly count: number;
 }
 
-export interface IndexList extends List<IndexJson> {
-  /** The cluster version allows no indexes yet. */
-  readonly needsUpgrade?: true;
-}
+export type IndexList = List<IndexJson>;
 
 /** The state of the backup, and the plan that it was started with. Without a backup only `address` is present. */
 export interface Backup extends SseSettings {

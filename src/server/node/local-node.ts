@@ -3,7 +3,6 @@ import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionLimitFactor } from '../../base/placement.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import { Engine } from '../../storage/engine/engine.js';
 import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
@@ -124,7 +123,6 @@ export interface LocalNodeOptions {
   readonly logger: Logger;
   readonly transport: RaftTransport;
   readonly roundTrips: RoundTrips;
-  readonly features: Features;
   readonly links: GroupHostOptions['links'];
   /** Knows the leaders of partitions that other nodes hold. */
   readonly directory: Leaders;

@@ -27,7 +27,7 @@ export interface NodeOptions
     BootstrapOptions,
     Omit<
       LocalNodeOptions,
-      'identity' | 'keys' | 'transport' | 'roundTrips' | 'links' | 'features' | 'directory' | 'missingMembers'
+      'identity' | 'keys' | 'transport' | 'roundTrips' | 'links' | 'directory' | 'missingMembers'
     > {
   readonly network: Network;
   /** The address on which this node listens for peers. Port 0 picks a free port. */

@@ -72,7 +72,6 @@ export async function openNode(given: NodeOptions): Promise<Node> {
     links: peers,
     roundTrips: peers.roundTrips,
     directory,
-    features: links.version,
     missingMembers: () => known.missingMembers,
     // Compactions drop no history before the consumers have their retention holds.
     keepFrom: 0,

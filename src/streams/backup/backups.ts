@@ -185,7 +185,7 @@ export class Backups {
     const plan = await this.#plan.read();
     if (plan === null || plan.address === '') return null;
     const { address, keep, baseEveryMs, key } = plan;
-    const { progress, node = null, endpoint = plan.settings.endpoint ?? null } = await this.job.status();
+    const { progress, node = null, endpoint = null } = await this.job.status();
     const warning = await this.#keys.warningOf(plan);
     const { sse, sseKmsKeyId } = plan.settings;
     const encryption = { ...(key !== undefined && { key }), ...(sse !== undefined && { sse, sseKmsKeyId }) };

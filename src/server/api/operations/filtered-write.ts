@@ -1,5 +1,4 @@
-// Patches and deletes by a filter have their own routes and messages. An older node therefore rejects them, whereas it
-// might ignore a new field `filter` in an existing message.
+// Patches and deletes by a filter have their own routes and messages.
 
 import { CairnError, invalidRequest } from '../../../base/errors.js';
 import type { FilteredWriteStepJson } from '../../../base/filtered-write-json.js';

@@ -67,8 +67,8 @@ function parseRunId(member: Member | undefined, scope: RunScope): string | null 
 }
 
 /**
- * Unfinished keys follow an ordinary cursor, separated by dots. The cursor's checksum covers them, so an older node
- * rejects such a cursor instead of omitting the keys.
+ * Unfinished keys follow an ordinary cursor, separated by dots. The cursor's checksum covers them, so a cursor that
+ * has lost them is rejected.
  */
 export function encodePosition({ unfinished, ...position }: RunPosition, parameters: string): string {
   const parts = unfinished ? [Buffer.from(unfinished.afterKey ?? []).toString('base64url'), ...unfinished.digests] : [];
