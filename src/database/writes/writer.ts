@@ -14,7 +14,6 @@ import { failpoint } from '../../base/failpoints.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
-import type { Features } from '../../base/versions.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done, Outcome } from '../commands/command.js';
 import { senderRefusal } from '../commands/parts.js';
@@ -79,7 +78,6 @@ export interface WriterOptions extends WriteLimits, Pick<ExpiryCleanupOptions, '
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly clock: Clock;
-  readonly features: Features;
   readonly locks: LockTable;
   readonly memory: Pick<MemoryBudget, 'maxBytes' | 'share'>;
   readonly queuePool: QueuePool;

@@ -24,8 +24,6 @@ function testWithdrawals(
         const world = new StagedCluster(1, { nodes, groups: PARTITIONS });
         t.after(() => world.cluster.stopAll());
         await world.start();
-        const { hosts } = world.cluster;
-        await world.until('the cluster has its version', () => hosts[0]!.running!.node.version.has('etcd'));
         await run(world, create());
       });
     }
@@ -126,7 +124,6 @@ test('an anonymous transaction that another node has forwarded is rejected if au
   t.after(() => world.cluster.stopAll());
   await world.start();
   const { hosts } = world.cluster;
-  await world.until('the cluster has its version', () => hosts.every((host) => host.running!.node.version.has('etcd')));
   const leader = hosts.find((host) => world.group(host, 0).isServing)!;
   const { access, transactions } = leader.running!.node;
   const { service } = hosts.find((host) => host !== leader)!.running!.node;

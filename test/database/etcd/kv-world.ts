@@ -21,7 +21,6 @@ export class KvWorld extends StagedCluster {
     const world = new KvWorld(1, { nodes, groups: PARTITIONS, limits: { ...ROOMY, historyWindowMs } });
     await world.start();
     world.via = world.cluster.hosts[0]!;
-    await world.until('the cluster has its version', () => world.node.version.has('etcd'));
     try {
       await world.run(scenario(world));
     } finally {

@@ -8,7 +8,6 @@ import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
 import { ManualClock } from '../../server/api/binary/harness.js';
 import type { Outcome, Patch } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
-import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { ValueChecker } from '../../../src/database/schemas/value-checker.js';
 import { Writer } from '../../../src/database/writes/writer.js';
 import { SimNode } from '../../server/node/sim-node.js';
@@ -56,7 +55,6 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
     host,
     engine,
     clock: slowClock,
-    features: featuresOf(HIGHEST_VERSION),
     locks: transactions.locks,
     memory: node.node.memory,
     queuePool: new QueuePool(),

@@ -42,7 +42,7 @@ export interface RingOptions {
   readonly leaderZone?: string | undefined;
   /** The count before the first split. */
   readonly foundingPartitions?: number;
-  /** See levelling.ts. Nodes must agree on the placement, so this needs the feature `levelling`. */
+  /** See levelling.ts. */
   readonly isLevelled?: boolean;
 }
 
