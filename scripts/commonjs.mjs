@@ -3,7 +3,7 @@
 // through the conditions `module-sync` and `module`, so that a program has one copy of the client.
 import fs from 'node:fs';
 import path from 'node:path';
-import { build } from 'esbuild';
+import { build, transform } from 'esbuild';
 
 const root = path.dirname(import.meta.dirname);
 
@@ -41,24 +41,32 @@ const builtinModules = {
 /** protobufjs needs the global TextDecoder, which Jest removes under jsdom. */
 const TEXT_DECODER = "data:text/javascript,export { TextDecoder } from 'node:util'";
 
+/** Node.js finds the names for an `import` in this statement, which `transform` drops as dead code. */
+const EXPORT_NAMES = /0&&\(module\.exports=\{[^}]*\}\);/;
+
 /** Writes NAME.cjs for each entry, and the licenses of the bundled packages. */
 export async function writeCommonJs(entries, folder) {
   const inputs = [];
   for (const [name, entry] of Object.entries(entries)) {
-    const { metafile } = await build({
+    const { metafile, outputFiles } = await build({
       absWorkingDir: root,
       entryPoints: [`${entry}.js`],
-      outfile: path.join(folder, `${name}.cjs`),
+      write: false,
       bundle: true,
       platform: 'node',
       target: 'node20.19',
       format: 'cjs',
-      // Names and lines stay, so stack traces remain readable.
       minifySyntax: true,
+      // Only this option drops the comments, which the declarations have too.
+      minifyWhitespace: true,
       metafile: true,
       inject: name === 'client' ? [TEXT_DECODER] : [],
       plugins: name === 'client' ? [builtinModules] : [builtinModules, usesClient],
     });
+    // The code is broken into lines again, and the names have stayed, so stack traces remain readable.
+    const [{ text }] = outputFiles;
+    const { code } = await transform(text);
+    fs.writeFileSync(path.join(folder, `${name}.cjs`), `${code}${EXPORT_NAMES.exec(text)[0]}\n`);
     inputs.push(...Object.keys(metafile.inputs));
   }
   fs.writeFileSync(path.join(folder, 'THIRD-PARTY-LICENSES'), bundledLicenses(inputs));
