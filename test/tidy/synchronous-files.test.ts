@@ -55,6 +55,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'server/node/integrity/scrub',
     'server/node/local-node',
     'server/node/node',
+    'server/node/upgrade-data',
     'storage/engine/open-tree',
     'storage/log/log',
     'storage/log/recovery',
