@@ -9,12 +9,14 @@ const GMAC_BYTES = 4096;
 const PREPARED_MS = 500;
 const NONCE = new Uint8Array(12);
 
+type SignedHeaders = Readonly<Record<string, string>>;
+
 /** Signs requests as Standard Webhooks says (standardwebhooks.com), with the scheme `v1`. */
 export class WebhookSigner {
   readonly #keys: readonly { readonly key: KeyObject; readonly untilMs: number }[];
   readonly #idKey: KeyObject;
   readonly #clock: Clock;
-  readonly #prepared = new WeakMap<Uint8Array, { readonly atMs: number; readonly headers: Promise<string> }>();
+  readonly #prepared = new WeakMap<Uint8Array, { readonly atMs: number; readonly headers: Promise<SignedHeaders> }>();
 
   constructor({ secret, previous }: WebhookSpec, clock: Clock) {
     const secrets = [{ secret, untilMs: Infinity }, ...(previous === undefined ? [] : [previous])];
@@ -31,24 +33,24 @@ export class WebhookSigner {
     this.#prepared.set(body, { atMs: this.#clock.monotonicMs(), headers: this.#sign(body) });
   }
 
-  /** Resolves with the lines of the three headers, for one attempt. */
-  headers(body: Uint8Array): Promise<string> {
+  /** Resolves with the three headers, for one attempt. */
+  headers(body: Uint8Array): Promise<SignedHeaders> {
     const prepared = this.#prepared.get(body);
     this.#prepared.delete(body);
     const isFresh = prepared !== undefined && this.#clock.monotonicMs() - prepared.atMs < PREPARED_MS;
     return isFresh ? prepared.headers : this.#sign(body);
   }
 
-  async #sign(body: Uint8Array): Promise<string> {
+  async #sign(body: Uint8Array): Promise<SignedHeaders> {
     const id = this.#idOf(body);
     const nowMs = this.#clock.wallMs();
     const timestamp = Math.floor(nowMs / 1000);
-    let signatures = '';
+    const signatures: string[] = [];
     for (const { key, untilMs } of this.#keys) {
       if (nowMs >= untilMs) continue;
-      signatures += ` v1,${await digest(createHmac('sha256', key).update(`${id}.${timestamp}.`), body, 'base64')}`;
+      signatures.push(`v1,${await digest(createHmac('sha256', key).update(`${id}.${timestamp}.`), body, 'base64')}`);
     }
-    return `webhook-id: ${id}\r\nwebhook-timestamp: ${timestamp}\r\nwebhook-signature:${signatures}\r\n`;
+    return { 'webhook-id': id, 'webhook-timestamp': String(timestamp), 'webhook-signature': signatures.join(' ') };
   }
 
   /**

@@ -1,4 +1,6 @@
-import { credentialsOf, shownAddress } from '../../base/sink-address.js';
+import http from 'node:http';
+import https from 'node:https';
+import { credentialsOf, hostOf, shownAddress } from '../../base/sink-address.js';
 import type { Clock } from '../../ports/clock.js';
 import {
   LARGE_BATCH_REMEDY,
@@ -7,43 +9,45 @@ import {
   type MessageSink,
   type WebhookSpec,
 } from '../../ports/sink.js';
-import type { AnswerHead } from './http-answer.js';
-import { HttpConnection, isSuccess, type Outcome } from './http-connection.js';
+import { isSuccess, post, type Outcome } from './http-post.js';
 import { WebhookSigner } from './webhook-signer.js';
 
 const UNAUTHORIZED = [401, 403];
 const GONE = 410;
 const TOO_LARGE = 413;
-const STOPPED = 'the feed was stopped';
+/** TCP probes an idle connection after this time, so that firewalls don't forget it. */
+const AGENT_OPTIONS = { keepAlive: true, keepAliveMsecs: 30_000 };
+const STOPPED: Outcome = { response: null, failure: 'the feed was stopped', wasStale: false };
 
 /** POSTs each batch over one connection that is kept alive. */
 export class WebhookSink implements MessageSink {
-  readonly #url: URL;
   readonly #name: string;
   readonly #clock: Clock;
   readonly #signer: WebhookSigner;
-  /** The lines that all requests begin with. */
-  readonly #head: string;
-  #connection: HttpConnection | null = null;
+  readonly #agent: http.Agent;
+  readonly #target: http.RequestOptions;
+  readonly #headers: http.OutgoingHttpHeaders;
   #isClosed = false;
 
   constructor(spec: WebhookSpec, clock: Clock) {
-    this.#url = new URL(spec.url);
+    const url = new URL(spec.url);
     this.#name = shownAddress(spec.url);
     this.#clock = clock;
     this.#signer = new WebhookSigner(spec, clock);
-    this.#head = headOf(this.#url, spec.headers);
+    this.#agent = url.protocol === 'https:' ? new https.Agent(AGENT_OPTIONS) : new http.Agent(AGENT_OPTIONS);
+    this.#target = { protocol: url.protocol, host: hostOf(url), port: url.port, path: url.pathname + url.search };
+    this.#headers = headersOf(url, spec.headers);
   }
 
   async send(body: Uint8Array): Promise<void> {
     const deadlineMs = this.#clock.monotonicMs() + SINK_TIMEOUT_MS;
-    const head = `${this.#head}content-length: ${body.length}\r\n${await this.#signer.headers(body)}\r\n`;
-    let outcome = await this.#post(head, body, deadlineMs);
+    const headers = { ...this.#headers, 'content-length': body.length, ...(await this.#signer.headers(body)) };
+    let outcome = await this.#post(headers, body, deadlineMs);
     // The receiver has closed the idle connection just as the request went out. That is no fault
     // of its own, so a new connection gets the request at once.
-    if (outcome.wasStale) outcome = await this.#post(head, body, deadlineMs);
-    const { answer, failure } = outcome;
-    if (answer !== null && !isSuccess(answer)) throw this.#refusal(answer);
+    if (outcome.wasStale) outcome = await this.#post(headers, body, deadlineMs);
+    const { response, failure } = outcome;
+    if (response !== null && !isSuccess(response)) throw this.#refusal(response);
     if (failure !== null) throw new SinkError(`${this.#name}: the webhook request failed: ${failure}`);
   }
 
@@ -53,19 +57,16 @@ export class WebhookSink implements MessageSink {
 
   close(): void {
     this.#isClosed = true;
-    this.#connection?.close(STOPPED);
+    this.#agent.destroy();
   }
 
-  #post(head: string, body: Uint8Array, deadlineMs: number): Promise<Outcome> {
-    if (this.#isClosed) return Promise.resolve({ answer: null, failure: STOPPED, wasStale: false });
-    if (this.#connection?.isOpen !== true) {
-      this.#connection?.close(STOPPED);
-      this.#connection = new HttpConnection(this.#url, this.#clock);
-    }
-    return this.#connection.request(head, body, deadlineMs);
+  async #post(headers: http.OutgoingHttpHeaders, body: Uint8Array, deadlineMs: number): Promise<Outcome> {
+    if (this.#isClosed) return STOPPED;
+    const outcome = await post({ ...this.#target, agent: this.#agent, headers }, body, this.#clock, deadlineMs);
+    return this.#isClosed && outcome.failure !== null ? STOPPED : outcome;
   }
 
-  #refusal({ status, headers }: AnswerHead): SinkError {
+  #refusal({ statusCode: status = 0, headers }: http.IncomingMessage): SinkError {
     let advice = '';
     if (status >= 300 && status < 400) advice = '; a feed follows no redirect, so give it the final URL';
     if (UNAUTHORIZED.includes(status))
@@ -74,20 +75,18 @@ export class WebhookSink implements MessageSink {
       advice = '; the receiver accepts no more batches, so delete the feed, or fix the receiver and resume';
     if (status === TOO_LARGE) advice = `; let the receiver accept larger bodies, ${LARGE_BATCH_REMEDY}`;
     return new SinkError(`${this.#name}: the webhook responded with status ${status}${advice}`, {
-      retryAfterMs: parseRetryAfter(headers.get('retry-after'), headers.get('date'), this.#clock.wallMs()),
+      retryAfterMs: parseRetryAfter(headers['retry-after'], headers.date, this.#clock.wallMs()),
       isGone: status === GONE,
     });
   }
 }
 
-/** A parsed URL has escaped all spaces, control characters and other bytes than ASCII. */
-function headOf(url: URL, own: WebhookSpec['headers']): string {
+function headersOf(url: URL, own: WebhookSpec['headers']): http.OutgoingHttpHeaders {
   const headers: Record<string, string> = { host: url.host, 'user-agent': 'cairn', 'content-type': 'application/json' };
   const credentials = credentialsOf(url);
   if (credentials !== null)
     headers['authorization'] = `Basic ${Buffer.from(`${credentials.user}:${credentials.password}`).toString('base64')}`;
-  const lines = Object.entries({ ...headers, ...own }).map(([name, value]) => `${name}: ${value}\r\n`);
-  return `POST ${url.pathname}${url.search} HTTP/1.1\r\n${lines.join('')}`;
+  return { ...headers, ...own };
 }
 
 /** A wrong header must not hold a feed back until its history is gone. */

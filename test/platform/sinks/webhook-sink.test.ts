@@ -178,6 +178,19 @@ test('a receiver that confirms first gets the whole batch, and one that then han
   await failureOf(openSink(t, hook(`http://127.0.0.1:${port}/leaves`)).send(HUGE));
 });
 
+test('a receiver that echoes the batch gets all of it', async (t) => {
+  let bytes = 0;
+  const server = http.createServer((request, response) => {
+    request.on('data', (chunk: Buffer) => {
+      bytes += chunk.length;
+      if (bytes < 1e6) response.write(chunk);
+    });
+  });
+  const { port } = await listen(t, server);
+  await openSink(t, hook(`http://127.0.0.1:${port}`)).send(HUGE);
+  await until('the batch has come', () => bytes === HUGE.length);
+});
+
 test('an answer that is long or does not end loses its connection, and its status counts', async (t) => {
   const { url, sockets } = await startReceiver(t, (response, _, count) =>
     response.write('x'.repeat(count === 1 ? 1e6 : 1)),
@@ -194,13 +207,35 @@ test('an answer that is long or does not end loses its connection, and its statu
 
 test('what is no answer of HTTP fails without being shown', async (t) => {
   const upgrade = 'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: x\r\n\r\n';
-  for (const answer of [`${UNSHOWN}\r\n\r\n`, upgrade, `HTTP/1.1 200 OK\r\nlong: ${UNSHOWN.repeat(20_000)}\r\n\r\n`]) {
+  const endless = 'HTTP/1.1 100 Continue\r\n\r\n'.repeat(10_000);
+  for (const answer of [
+    `${UNSHOWN}\r\n\r\n`,
+    upgrade,
+    endless,
+    `HTTP/1.1 200 OK\r\nlong: ${UNSHOWN.repeat(20_000)}\r\n\r\n`,
+  ]) {
     const { port } = await listen(
       t,
       net.createServer((socket) => socket.once('data', () => socket.write(answer))),
     );
     const { message } = await failureOf(openSink(t, hook(`http://127.0.0.1:${port}`)).send(BODY));
     assert.match(message, /the response is not valid HTTP$/);
+  }
+});
+
+test('a response may have bare line feeds, folded or large headers, and interim responses', async (t) => {
+  for (const answer of [
+    'HTTP/1.1 200 OK\nContent-Length: 2\n\nab',
+    'HTTP/1.0 200 OK\r\n\r\nuntil the end',
+    'HTTP/1.1 200 OK\r\nNote: a\r\n b\r\nContent-Length: 0\r\n\r\n',
+    `HTTP/1.1 204\r\nlong: ${'x'.repeat(60_000)}\r\n\r\n`,
+    'HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 204\r\n\r\n',
+    'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nno chunk\r\n',
+    'HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\ncut',
+  ]) {
+    const server = net.createServer((socket) => socket.once('data', () => socket.end(answer)));
+    const { port } = await listen(t, server);
+    await assert.doesNotReject(openSink(t, hook(`http://127.0.0.1:${port}`)).send(BODY), answer.slice(0, 60));
   }
 });
 
