@@ -1,5 +1,4 @@
 import { ChunkDecoder } from '../../encoding/import/text-decoder.js';
-import { exactText } from '../json/text.js';
 
 /** Why a file can't be imported. */
 export class FileError extends Error {
@@ -21,16 +20,7 @@ export async function* fileText(
   onRead: (share: number) => void,
   maxBytes = MAX_FILE_BYTES,
 ): AsyncGenerator<Uint8Array> {
-  const decoder = new ChunkDecoder({
-    concat,
-    encode: (text) => new TextEncoder().encode(text),
-    isUtf8: (bytes) => exactText(bytes) !== null,
-    error: (line, reason, isCut) =>
-      new FileError(
-        line,
-        isCut ? 'the file ends in the middle of a character: it was cut off.' : `${reason}. Save the file as UTF-8.`,
-      ),
-  });
+  const decoder = new ChunkDecoder((line, reason) => new FileError(line, `${reason}. Save the file as UTF-8.`));
   let total = 0;
   for await (const bytes of unpacked(file, onRead)) {
     total += bytes.length;
@@ -41,16 +31,6 @@ export async function* fileText(
     yield* decoder.write(bytes);
   }
   yield* decoder.end();
-}
-
-export function concat(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
 }
 
 /** Small, as gzip can make a part a thousand times as large. */

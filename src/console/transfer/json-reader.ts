@@ -1,6 +1,7 @@
 import { JsonSplitter, MAX_JSON_PIECE_BYTES, type Piece } from '../../encoding/import/json-splitter.js';
+import { concat } from '../../encoding/import/text-decoder.js';
 import { syntaxProblem, type SyntaxProblem } from '../json/syntax.js';
-import { concat, FileError } from './file-text.js';
+import { FileError } from './file-text.js';
 
 const UTF_8 = new TextDecoder('utf-8', { ignoreBOM: true });
 

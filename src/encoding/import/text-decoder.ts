@@ -1,130 +1,113 @@
-// Converts a user's file to valid UTF-8, chunk by chunk. Editors and shells on Windows begin a file with a byte order
-// mark, write UTF-16, or use a code page. The decoder skips the mark and converts UTF-16. One code page can't be told
-// from another, so the decoder rejects such bytes with their line number, and never guesses.
+// Converts a user's file to valid UTF-8, chunk by chunk. The byte order mark chooses the encoding, and a file without
+// a mark is UTF-8. One code page can't be told from another, so such bytes are rejected with their line number.
 //
 // This folder also runs in browsers, so it must not use Node.js.
 
-import { encodingOf, ENCODING_HEAD_BYTES, type TextEncoding } from './text-encoding.js';
+const STRICT = { fatal: true, ignoreBOM: true };
+/** `encodingOf` looks at this many bytes. */
+const HEAD_BYTES = 4;
 
-const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
-const REPLACEMENT = '\ufffd';
-
-/** What differs between Node.js, where the methods of `Buffer` are much faster, and a browser. */
-export interface DecoderOptions<Bytes extends Uint8Array> {
-  readonly concat: (parts: readonly Uint8Array[]) => Bytes;
-  readonly encode: (text: string) => Bytes;
-  /** With null, UTF-8 passes unchecked. */
-  readonly isUtf8: ((bytes: Uint8Array) => boolean) | null;
-  /** `line` is null if the whole file is wrong. `isCut` means that the file ends within a character. */
-  readonly error: (line: number | null, reason: string, isCut: boolean) => Error;
+export interface Encoding {
+  readonly name: 'UTF-8' | 'UTF-16LE' | 'UTF-16BE';
+  readonly markBytes: number;
 }
 
-/** No chunk that it yields is empty. The text before an invalid byte is yielded before the error is thrown. */
-export class ChunkDecoder<Bytes extends Uint8Array> {
-  readonly #options: DecoderOptions<Bytes>;
-  #encoding: TextEncoding | null = null;
-  /** The bytes that wait for the next chunk: an incomplete character, or too few to detect the encoding. */
-  #pending: Bytes;
+/** Returns null if the text begins with a zero byte, as UTF-32 and unmarked UTF-16 do. They could pass for UTF-8. */
+export function encodingOf([a, b, c, d]: Uint8Array): Encoding | null {
+  if (a === 0xef && b === 0xbb && c === 0xbf) return { name: 'UTF-8', markBytes: 3 };
+  if (a === 0xff && b === 0xfe) return c === 0 && d === 0 ? null : { name: 'UTF-16LE', markBytes: 2 };
+  if (a === 0xfe && b === 0xff) return { name: 'UTF-16BE', markBytes: 2 };
+  return a === 0 || b === 0 ? null : { name: 'UTF-8', markBytes: 0 };
+}
+
+/** `line` is null if the whole file is wrong. */
+export type DecodingError = (line: number | null, reason: string) => Error;
+
+/** No chunk that it yields is empty. The UTF-8 before an invalid byte is yielded before the error is thrown. */
+export class ChunkDecoder {
+  readonly #error: DecodingError;
+  readonly #checksUtf8: boolean;
+  #decoder: InstanceType<typeof TextDecoder> | null = null;
+  /** The bytes that wait for the next chunk: a character that may be incomplete, or too few for a mark. */
+  #pending: Uint8Array = new Uint8Array();
   /** A line ends with \n, \r\n or \r. */
   #line = 1;
-  #lastByte = 0;
+  #lastCharacter = '';
 
-  constructor(options: DecoderOptions<Bytes>) {
-    this.#options = options;
-    this.#pending = options.concat([]);
+  constructor(error: DecodingError, checksUtf8 = true) {
+    this.#error = error;
+    this.#checksUtf8 = checksUtf8;
   }
 
-  *write(chunk: Bytes): Generator<Bytes> {
-    const bytes = this.#pending.length === 0 ? chunk : this.#options.concat([this.#pending, chunk]);
-    if (this.#encoding === null && bytes.length < ENCODING_HEAD_BYTES) this.#pending = bytes;
-    else yield* this.#decode(bytes);
-  }
-
-  *end(): Generator<Bytes> {
-    if (this.#encoding === null) yield* this.#decode(this.#pending);
-    if (this.#pending.length > 0) throw this.#invalid(this.#pending[0]!, true);
-  }
-
-  *#decode(chunk: Bytes): Generator<Bytes> {
-    const bytes = this.#encoding === null ? this.#detectEncoding(chunk) : chunk;
-    const end = this.#endOfWholeCharacters(bytes);
-    this.#pending = this.#options.concat([bytes.subarray(end)]);
-    const whole = bytes.subarray(0, end) as Bytes;
-    if (end > 0) yield* this.#encoding === 'UTF-8' ? this.#checkUtf8(whole) : this.#convertUtf16(whole);
-  }
-
-  /** Returns the bytes after the byte order mark. */
-  #detectEncoding(head: Bytes): Bytes {
-    const { encoding, markBytes } = encodingOf(head);
-    if (encoding === 'UTF-32') throw this.#options.error(null, 'expected UTF-8 or UTF-16, found UTF-32', false);
-    this.#encoding = encoding;
-    return head.subarray(markBytes) as Bytes;
-  }
-
-  #endOfWholeCharacters(bytes: Bytes): number {
-    if (this.#encoding === 'UTF-8') return this.#options.isUtf8 === null ? bytes.length : endOfWholeUtf8(bytes);
-    const units = bytes.length >> 1;
-    const endsWithinPair = units > 0 && (this.#highByte(bytes, units - 1) & 0xfc) === 0xd8;
-    return 2 * (endsWithinPair ? units - 1 : units);
-  }
-
-  #highByte(utf16: Bytes, unit: number): number {
-    return utf16[2 * unit + (this.#encoding === 'UTF-16BE' ? 0 : 1)]!;
-  }
-
-  *#checkUtf8(bytes: Bytes): Generator<Bytes> {
-    const { isUtf8 } = this.#options;
-    if (isUtf8 === null) return yield bytes;
-    const end = isUtf8(bytes) ? bytes.length : firstInvalidByte(bytes, isUtf8);
-    if (end > 0) yield this.#countLines(bytes.subarray(0, end) as Bytes);
-    if (end < bytes.length) throw this.#invalid(bytes[end]!, false);
-  }
-
-  *#convertUtf16(bytes: Bytes): Generator<Bytes> {
-    const text = new TextDecoder(this.#encoding!, { ignoreBOM: true }).decode(bytes);
-    // A lone surrogate has become U+FFFD, but the file may also contain that character itself.
-    let lone = text.indexOf(REPLACEMENT);
-    while (lone !== -1 && this.#highByte(bytes, lone) === 0xff) lone = text.indexOf(REPLACEMENT, lone + 1);
-    if (lone !== 0) yield this.#countLines(this.#options.encode(lone === -1 ? text : text.slice(0, lone)));
-    if (lone !== -1) throw this.#invalid(bytes[2 * lone]!, false);
-  }
-
-  #countLines(text: Bytes): Bytes {
-    for (let at = text.indexOf(CARRIAGE_RETURN); at !== -1; at = text.indexOf(CARRIAGE_RETURN, at + 1)) this.#line++;
-    for (let at = text.indexOf(LINE_FEED); at !== -1; at = text.indexOf(LINE_FEED, at + 1)) {
-      if ((at === 0 ? this.#lastByte : text[at - 1]) !== CARRIAGE_RETURN) this.#line++;
+  *write(chunk: Uint8Array, isLast = false): Generator<Uint8Array> {
+    let bytes = this.#pending.length === 0 ? chunk : concat([this.#pending, chunk]);
+    this.#pending = new Uint8Array();
+    if (this.#decoder === null) {
+      if (bytes.length < HEAD_BYTES && !isLast) return void (this.#pending = bytes);
+      const encoding = encodingOf(bytes);
+      if (encoding === null)
+        throw this.#error(null, 'expected UTF-8, or UTF-16 with a byte order mark, found a zero byte at the start');
+      this.#decoder = new TextDecoder(encoding.name, STRICT);
+      bytes = bytes.subarray(encoding.markBytes);
     }
-    this.#lastByte = text.at(-1)!;
-    return text;
+    if (this.#decoder.encoding !== 'utf-8') bytes = this.#fromUtf16(bytes, isLast);
+    else if (this.#checksUtf8) return yield* this.#checkUtf8(bytes, isLast);
+    if (bytes.length > 0) yield bytes;
   }
 
-  #invalid(byte: number, isCut: boolean): Error {
-    const reason =
-      this.#encoding === 'UTF-8'
-        ? `expected UTF-8, found the byte 0x${byte.toString(16)}`
-        : 'the file begins as UTF-16, but has an incomplete character';
-    return this.#options.error(this.#line, reason, isCut);
+  end(): Generator<Uint8Array> {
+    return this.write(new Uint8Array(), true);
+  }
+
+  #fromUtf16(bytes: Uint8Array, isLast: boolean): Uint8Array {
+    try {
+      return new TextEncoder().encode(this.#decoder!.decode(bytes, { stream: !isLast }));
+    } catch {
+      throw this.#error(null, 'the file begins as UTF-16, but has an incomplete character');
+    }
+  }
+
+  /** Holds back a last character that is not ASCII, so that the bytes can be passed on without a copy. */
+  *#checkUtf8(bytes: Uint8Array, isLast: boolean): Generator<Uint8Array> {
+    const lastStart = bytes.findLastIndex((byte) => byte < 0x80 || byte >= 0xc0);
+    const whole = !isLast && bytes[lastStart]! >= 0xc0 ? bytes.subarray(0, lastStart) : bytes;
+    this.#pending = bytes.subarray(whole.length);
+    let valid = whole;
+    try {
+      this.#countLines(this.#decoder!.decode(whole));
+    } catch {
+      valid = validStart(whole);
+      this.#countLines(this.#decoder!.decode(valid));
+    }
+    if (valid.length > 0) yield valid;
+    if (valid !== whole)
+      throw this.#error(this.#line, `expected UTF-8, found the byte 0x${whole[valid.length]!.toString(16)}`);
+  }
+
+  #countLines(text: string): void {
+    for (let at = text.indexOf('\r'); at !== -1; at = text.indexOf('\r', at + 1)) this.#line++;
+    for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) {
+      if ((at === 0 ? this.#lastCharacter : text[at - 1]) !== '\r') this.#line++;
+    }
+    this.#lastCharacter = text.at(-1) ?? this.#lastCharacter;
   }
 }
 
-/** The length of the character that begins with this byte. */
-function characterBytes(first: number): number {
-  if (first < 0xc0) return 1;
-  return first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+/** The bytes before the first invalid character. `TextDecoder` does not say where it has failed. */
+function validStart(bytes: Uint8Array): Uint8Array {
+  const encoded = new TextEncoder().encode(new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes));
+  let end = encoded.findIndex((byte, at) => byte !== bytes[at]);
+  // The invalid bytes have become U+FFFD, and may begin like that character.
+  while ((encoded[end]! & 0xc0) === 0x80) end--;
+  return bytes.subarray(0, end);
 }
 
-function endOfWholeUtf8(bytes: Uint8Array): number {
-  for (let at = bytes.length - 1; at >= Math.max(0, bytes.length - 3); at--) {
-    if (bytes[at]! >= 0xc0) return at + characterBytes(bytes[at]!) > bytes.length ? at : bytes.length;
-  }
-  return bytes.length;
-}
-
-function firstInvalidByte(bytes: Uint8Array, isUtf8: (bytes: Uint8Array) => boolean): number {
+export function concat(parts: readonly Uint8Array[]): Uint8Array {
+  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
-  while (bytes[at]! < 0x80 || isUtf8(bytes.subarray(at, at + characterBytes(bytes[at]!)))) {
-    at += characterBytes(bytes[at]!);
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
   }
-  return at;
+  return whole;
 }

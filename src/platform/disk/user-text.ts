@@ -1,10 +1,8 @@
 // Reads the text files of users in Node.js. encoding/import/text-decoder.ts describes the accepted encodings.
 // Errors use `name` to say where the text comes from: a path, or "standard input".
 
-import { isUtf8 } from 'node:buffer';
 import { readFileSync, statSync } from 'node:fs';
-import { ChunkDecoder } from '../../encoding/import/text-decoder.js';
-import { encodingOf } from '../../encoding/import/text-encoding.js';
+import { ChunkDecoder, encodingOf } from '../../encoding/import/text-decoder.js';
 
 /** The bytes are not text in a supported encoding. The message names the source, the line and the remedy. */
 export class NotTextError extends Error {
@@ -49,7 +47,7 @@ export function readTextFile(path: string): string {
  * file, so it is replaced by U+FFFD and not rejected.
  */
 export function decodeAsciiFormat(bytes: Uint8Array, name: string): string {
-  return decodeUserText(encodingOf(bytes).encoding === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);
+  return decodeUserText(encodingOf(bytes)?.name === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);
 }
 
 /**
@@ -64,9 +62,8 @@ export function decodeUserText(bytes: Uint8Array, name: string): string {
  * The text in UTF-8, with its line ends as they are. UTF-8 is not copied. Throws a NotTextError.
  */
 export function utf8Bytes(bytes: Uint8Array, name: string): Buffer {
-  const decoder = decoderOf(name, true);
-  const [text = Buffer.alloc(0)] = [...decoder.write(bufferOf(bytes)), ...decoder.end()];
-  return text;
+  const [text = new Uint8Array()] = [...decoderOf(name, true).write(bytes, true)];
+  return bufferOf(text);
 }
 
 /**
@@ -85,22 +82,17 @@ export function uncheckedUtf8Chunks(chunks: AsyncIterable<Uint8Array>, name: str
   return decodedChunks(chunks, decoderOf(name, false));
 }
 
-async function* decodedChunks(
-  chunks: AsyncIterable<Uint8Array>,
-  decoder: ChunkDecoder<Buffer>,
-): AsyncGenerator<Buffer> {
-  for await (const chunk of chunks) yield* decoder.write(bufferOf(chunk));
-  yield* decoder.end();
+async function* decodedChunks(chunks: AsyncIterable<Uint8Array>, decoder: ChunkDecoder): AsyncGenerator<Buffer> {
+  for await (const chunk of chunks) for (const text of decoder.write(chunk)) yield bufferOf(text);
+  for (const text of decoder.end()) yield bufferOf(text);
 }
 
-function decoderOf(name: string, isChecked: boolean): ChunkDecoder<Buffer> {
-  return new ChunkDecoder<Buffer>({
-    concat: (parts) => Buffer.concat(parts),
-    encode: (text) => Buffer.from(text),
-    isUtf8: isChecked ? isUtf8 : null,
-    error: (line, reason) =>
+function decoderOf(name: string, checksUtf8: boolean): ChunkDecoder {
+  return new ChunkDecoder(
+    (line, reason) =>
       new NotTextError(`${name}: ${line === null ? '' : `line ${line}: `}${reason}. Save the file as UTF-8`),
-  });
+    checksUtf8,
+  );
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {

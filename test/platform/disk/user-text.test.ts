@@ -8,9 +8,7 @@ const little = (text: string): Buffer => Buffer.from(text, 'utf16le');
 const FORMS = {
   'UTF-8': Buffer.from(TEXT),
   'UTF-8 with a mark': Buffer.from(`\ufeff${TEXT}`),
-  'UTF-16LE': little(TEXT),
   'UTF-16LE with a mark': little(`\ufeff${TEXT}`),
-  'UTF-16BE': little(TEXT).swap16(),
   'UTF-16BE with a mark': little(`\ufeff${TEXT}`).swap16(),
 };
 
@@ -40,7 +38,7 @@ for (const [form, bytes] of Object.entries(FORMS)) {
 
 test('texts shorter than a mark are read', async () => {
   for (const text of ['', '1', 'é', '[]\n']) assert.deepEqual(await streamed(Buffer.from(text), 1), { text });
-  assert.equal(decodeUserText(little('1'), 'f'), '1');
+  assert.equal(decodeUserText(little('\ufeff1'), 'f'), '1');
   assert.equal(decodeUserText(Buffer.from('\ufeff'), 'f'), '');
 });
 
@@ -56,8 +54,8 @@ test('a wrong byte is refused with its line, after the text before it', async ()
     [Buffer.from(`${text}\xfcller\n`, 'latin1'), 'expected UTF-8, found the byte 0xfc'],
     [Buffer.from(`${text}\x80`, 'latin1'), 'expected UTF-8, found the byte 0x80'],
     [Buffer.from(`${text}\xe2\x82`, 'latin1'), 'expected UTF-8, found the byte 0xe2'],
-    [little(`${text}\ud83dx`), 'the file begins as UTF-16, but has an incomplete character'],
-    [little(`${text}x`).subarray(0, -1), 'the file begins as UTF-16, but has an incomplete character'],
+    [Buffer.from(`${text}\xef\xbfx`, 'latin1'), 'expected UTF-8, found the byte 0xef'],
+    [Buffer.from(`${text}\xef`, 'latin1'), 'expected UTF-8, found the byte 0xef'],
   ];
   for (const [bytes, reason] of cases) {
     const error = `f: line 4: ${reason}. Save the file as UTF-8`;
@@ -66,9 +64,22 @@ test('a wrong byte is refused with its line, after the text before it', async ()
   }
 });
 
-test('UTF-32 is refused by its name', () => {
-  assert.throws(() => decodeUserText(Buffer.of(0xff, 0xfe, 0, 0, 0x31, 0, 0, 0), 'f'), /found UTF-32/);
-  assert.throws(() => decodeUserText(Buffer.of(0x31, 0, 0, 0), 'f'), /found UTF-32/);
+test('a U+FFFD in the file is not taken for the wrong byte', () => {
+  const bytes = Buffer.concat([Buffer.from('\ufffd\n'), Buffer.of(0xfc)]);
+  assert.throws(() => decodeUserText(bytes, 'f'), /line 2: expected UTF-8, found the byte 0xfc/);
+});
+
+test('UTF-16 with half a character is refused', async () => {
+  for (const bytes of [little('\ufeffa\ud83dx'), little('\ufeffa\ud83d'), little('\ufeffax').subarray(0, -1)]) {
+    for (const size of [1, 3, 100]) assert.match((await streamed(bytes, size)).error!, /has an incomplete character/);
+  }
+});
+
+test('UTF-16 without a mark and UTF-32 are refused, but a later zero byte is text', () => {
+  const utf32 = [Buffer.of(0xff, 0xfe, 0, 0, 0x31, 0, 0, 0), Buffer.of(0, 0, 0xfe, 0xff), Buffer.of(0x31, 0, 0, 0)];
+  for (const bytes of [little('a,b'), little('a,b').swap16(), ...utf32])
+    assert.throws(() => decodeUserText(bytes, 'f'), /UTF-16 with a byte order mark, found a zero byte/);
+  assert.equal(decodeUserText(Buffer.from('a,\0'), 'f'), 'a,\0');
 });
 
 test('unchecked chunks lose the mark and keep other bytes', async () => {

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { Option, type Command } from 'commander';
-import { encodingOf } from '../../../encoding/import/text-encoding.js';
+import { encodingOf } from '../../../encoding/import/text-decoder.js';
 import { isJsonType } from '../../../base/media-type.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import { jsonProblem } from '../../../encoding/codec/json-scan.js';
@@ -303,7 +303,7 @@ function notJsonText(what: 'value' | 'patch', problem: Error, argument: string |
 /** JSON in UTF-8, from JSON or with `--string` from any text. */
 function jsonValueOf(given: Buffer, { string, file = '-' }: PutOptions): Buffer {
   // A string may have zero bytes, so only a byte order mark makes it UTF-16.
-  const isPlainString = string && isUtf8(given) && encodingOf(given).markBytes === 0;
+  const isPlainString = string && isUtf8(given) && (encodingOf(given)?.markBytes ?? 0) === 0;
   try {
     const text = isPlainString ? given : utf8Bytes(given, sourceName(file));
     return string ? Buffer.from(JSON.stringify(text.toString('utf8')), 'utf8') : text;

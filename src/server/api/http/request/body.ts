@@ -1,5 +1,5 @@
 import { CairnError } from '../../../../base/errors.js';
-import { encodingOf } from '../../../../encoding/import/text-encoding.js';
+import { encodingOf } from '../../../../encoding/import/text-decoder.js';
 import { Exchange } from '../exchange.js';
 import type { AnswerTarget } from '../response/answer.js';
 import { CollectedBody } from './collected-body.js';
@@ -102,10 +102,10 @@ function beginsAsUtf8(body: Uint8Array): boolean {
  * JSON between systems is UTF-8, and a reader may skip a byte order mark (RFC 8259, section 8.1).
  */
 function withoutMark(body: Uint8Array): Uint8Array {
-  const { encoding, markBytes } = encodingOf(body);
-  if (encoding === 'UTF-8') return body.subarray(markBytes);
-  const message = `the body: expected JSON in UTF-8, found ${encoding}; save the file as UTF-8`;
-  throw new CairnError('invalid_json', message);
+  const encoding = encodingOf(body);
+  if (encoding?.name === 'UTF-8') return body.subarray(encoding.markBytes);
+  const found = encoding?.name ?? 'UTF-16 or other data with zero bytes';
+  throw new CairnError('invalid_json', `the body: expected JSON in UTF-8, found ${found}; save the file as UTF-8`);
 }
 
 function unsupportedEncoding(contentEncoding: string, remedy: string): CairnError {
