@@ -420,7 +420,7 @@ export async function run(commandLine: readonly string[], streams: Terminal): Pr
   let hasTokenFile = false;
   let dataDirs: string[] = [];
   try {
-    checkArguments(commandLine, terminal);
+    checkArguments(commandLine);
     const words = inOrder(commandLine);
     refuseForeign(words, terminal);
     const program = await buildProgram(words, terminal);

@@ -45,13 +45,18 @@ export async function checkTypedPlugin(t: TestContext, command: string, folder: 
   assert.equal((await call('/seats/guests/ann')).json, 'seat:7');
 }
 
-/** The start without the runtime names a command. After a shell with `env` has run that, a model answers. */
-export async function checkModels(t: TestContext, command: string, env: NodeJS.ProcessEnv): Promise<void> {
+/** The start without the runtime names a command for each `way`. After a shell has run that, a model answers. */
+export async function checkModels(
+  t: TestContext,
+  command: string,
+  way: 'globally' | 'in a project' | 'in a clone',
+  shell: { readonly cwd: string; readonly env: NodeJS.ProcessEnv },
+): Promise<void> {
   const refusal: unknown = await startWith(t, command, 'models').catch((error: unknown) => error);
   assert.ok(refusal instanceof FailedStartError, String(refusal));
-  const remedy = /^ {2}(.*npm .*onnxruntime-web.*)$/m.exec(refusal.stderr)?.[1];
+  const remedy = new RegExp(`^  ${way}: +(npm .*onnxruntime-web.*)$`, 'm').exec(refusal.stderr)?.[1];
   assert.ok(remedy !== undefined, refusal.message);
-  await promisify(execFile)('sh', ['-c', remedy], { cwd: temporaryDirectory(t), env });
+  await promisify(execFile)('sh', ['-c', remedy], shell);
 
   const call = await startWith(t, command, 'models');
   const pushed = await call('/models/v2/models/same/versions', identityModel('FP32', [-1, 1]));

@@ -69,7 +69,9 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
     });
     await t.test('a cluster that pnpm has installed works', (t) => checkWithPnpm(t, tarball, env));
     await t.test('a plugin in TypeScript compiles and runs', (t) => checkTypedPlugin(t, command, folder));
-    await t.test('the project is told how to get the ONNX runtime', (t) => checkModels(t, command, env));
+    await t.test('the project is told how to get the ONNX runtime', (t) =>
+      checkModels(t, command, 'in a project', { cwd: folder, env }),
+    );
     await t.test('npm run pack:client makes a package that installs', async (t) => {
       const client = await npm(cloned, 'run', '--silent', 'pack:client');
       await run(process.execPath, ['--eval', "require('cairn-kv/client')"], { cwd: await install(t, client.trim()) });
@@ -78,7 +80,7 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
       const large = (): string[] =>
         fs.readdirSync(path.join(cloned, 'node_modules')).filter((name) => /duckdb|onnx/.test(name));
       assert.deepEqual(large(), []);
-      await checkModels(t, path.join(cloned, 'bin/cairn.js'), env);
+      await checkModels(t, path.join(cloned, 'bin/cairn.js'), 'in a clone', { cwd: cloned, env });
       await npm(cloned, 'start', '--', '--help');
       assert.deepEqual(large(), ['onnxruntime-common', 'onnxruntime-web']);
     });
@@ -106,14 +108,21 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
     const folder = await install(t, ...documentedGitFlags('project'), url);
     const command = path.join(folder, 'node_modules/.bin/cairn');
     await checkInstalled(t, command, folder);
-    await t.test('it is told how to get the ONNX runtime', (t) => checkModels(t, command, env));
+    await t.test('it is told how to get the ONNX runtime', (t) =>
+      checkModels(t, command, 'in a project', { cwd: folder, env }),
+    );
   });
 
   test('npm install --global of a git URL gives a package that works', GIT_URL, async (t) => {
     const prefix = temporaryDirectory(t);
     await npm(prefix, 'install', ...documentedGitFlags('global'), '--prefix', prefix, url);
     await checkInstalled(t, path.join(prefix, 'bin/cairn'), path.join(prefix, 'lib'));
-    await t.test('it is told how to get the ONNX runtime', (t) => checkModels(t, path.join(prefix, 'bin/cairn'), env));
+    await t.test('it is told how to get the ONNX runtime', (t) =>
+      checkModels(t, path.join(prefix, 'bin/cairn'), 'globally', {
+        cwd: prefix,
+        env: { ...env, npm_config_prefix: prefix },
+      }),
+    );
   });
 
   test('a package that npm made without scripts says what to do, as a command and as an import', async (t) => {

@@ -30,12 +30,12 @@ function serveError(directory: string): string {
   return errorOf('serve', '--data-dir', directory, ...FREE_PORTS, ...SMALL);
 }
 
-test('a data directory of another user is refused with its owner and the user of the process', async (t) => {
+test('a data directory of another user is refused with the remedy', async (t) => {
   const directory = await directoryOfRoot(t);
   if (directory === null) return;
   const commands = [['salvage', `${directory}-saved`], ['auth', 'reset'], ['init']];
   for (const error of [serveError(directory), ...commands.map((words) => errorOf(...words, '--data-dir', directory))]) {
-    assert.match(error, /data belongs to user 0 and has mode 700, and this process runs as user 65534\. .*chown -R/);
+    assert.match(error, /EACCES.*as the owner of the data directory.*chown -R/);
   }
   const exitCodeOf = (...words: string[]): number | null =>
     spawnSync(process.execPath, [CAIRN, ...words, '--data-dir', directory], { ...AS_NOBODY, env: {} }).status;
@@ -50,7 +50,7 @@ test('a file of another user inside the data directory is named', async (t) => {
     spawnSync('chown', ['-R', String(NOBODY), directory]);
     fs.chownSync(join(directory, name), 0, 0);
     const error = serveError(directory);
-    assert.ok(error.includes(`${join(directory, name)} belongs to user 0`), `${name}: ${error}`);
+    assert.ok(error.includes(join(directory, name)) && error.includes('chown -R'), `${name}: ${error}`);
   }
 });
 
@@ -63,8 +63,8 @@ test('the owner can salvage a directory whose second lock file belongs to root',
   assert.equal(spawnSync(process.execPath, words, { ...AS_NOBODY, env: {} }).status, 0);
 });
 
-test('no change of owner is advised for a folder above the data directory', async (t) => {
+test('a denied folder above the data directory has a remedy too', async (t) => {
   const directory = await directoryOfRoot(t);
   if (directory === null) return;
-  assert.match(serveError(join(directory, 'new')), /data belongs to user 0 .* or use another --data-dir\n/);
+  assert.match(serveError(join(directory, 'new')), /or use another --data-dir\n/);
 });

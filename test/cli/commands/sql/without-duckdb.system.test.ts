@@ -20,13 +20,13 @@ test('in a project without DuckDB, or with an old version, the command says what
   writeFileSync(path.join(project, 'package.json'), '{}');
   const command = [path.join(to, 'dist/src/cli/cairn.js'), 'sql', 'SELECT 1'];
   const { status, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
-  assert.match(stderr, /needs DuckDB, which is not installed.*\n {2}cd .* && npm install @duckdb\/node-api@\d\S+\n$/);
+  assert.match(stderr, /needs DuckDB, which is not installed.*npm install @duckdb\/node-api@\d\S+\n/s);
   assert.equal(status, 1);
   const old = path.join(project, 'node_modules/@duckdb/node-api');
   mkdirSync(old, { recursive: true });
   writeFileSync(path.join(old, 'index.js'), "exports.version = () => 'v1.4.10';");
   const refused = spawnSync(process.execPath, command, { encoding: 'utf8' });
-  assert.match(refused.stderr, /v1.5.1 or later, found v1.4.10.*\n.*npm install @duckdb\/node-api@\d/);
+  assert.match(refused.stderr, /v1.5.1 or later, found v1.4.10.*npm install @duckdb\/node-api@\d/s);
 });
 
 test('only the command sql has code that names DuckDB, so no node or worker loads it', () => {
