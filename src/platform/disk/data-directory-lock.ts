@@ -40,15 +40,17 @@ export class DataDirectoryLock {
   /** Makes a missing directory. A `configuration` error when another process holds the lock. */
   static acquire(directory: string): DataDirectoryLock {
     const lock = new DataDirectoryLock(directory);
+    let isLocked = false;
     try {
       makeDirectoryDurablySync(new NodeSyncDisk(), directory);
       lock.#open(directory, fs.constants.O_RDONLY);
       lock.#take(LOCK_FILE);
+      isLocked = true;
       lock.#take(OWNER_FILE);
       return lock;
     } catch (error) {
       // LOCK suffices if only the second file cannot be opened, for example on a full disk.
-      if (lock.#descriptors.size === 2 && !(error instanceof CairnError)) return lock;
+      if (isLocked && !(error instanceof CairnError)) return lock;
       lock.release();
       if (error instanceof CairnError) throw error;
       const { message } = error as Error;
@@ -65,17 +67,20 @@ export class DataDirectoryLock {
       .map((name) => path.join(directory, name))
       .filter((file) => fs.existsSync(file));
     const lock = new DataDirectoryLock(directory);
+    let isLocked = false;
     try {
       for (const file of files) {
         const descriptor = lock.#open(file, fs.constants.O_RDONLY);
-        if (tryLock(descriptor, { shared: true })) continue;
-        const problem = `data directory ${directory} is in use by ${holderOf(descriptor)}`;
-        throw new CairnError('configuration', `${problem}; stop that node first`);
+        if (!tryLock(descriptor, { shared: true })) {
+          const problem = `data directory ${directory} is in use by ${holderOf(descriptor)}`;
+          throw new CairnError('configuration', `${problem}; stop that node first`);
+        }
+        isLocked = true;
       }
       return files.length === 0 ? null : lock;
     } catch (error) {
       // The second file belongs to root if `sudo cairn auth reset` has created it.
-      if (lock.#descriptors.size === 1 && (error as NodeJS.ErrnoException).code === 'EACCES') return lock;
+      if (isLocked && (error as NodeJS.ErrnoException).code === 'EACCES') return lock;
       lock.release();
       throw error;
     }

@@ -22,6 +22,7 @@ const CHECK_INTERVAL_MS = 2000;
 /** A repair that has failed is tried again after this time, because each attempt writes and logs. */
 const REPAIR_PAUSE_MS = 30_000;
 const PUT_BACK = 'Move it back. If you cannot';
+const LOCK_REMEDY = 'If only LOCK is gone, restart this node. Otherwise move the directory back. If you cannot';
 const REPAIRING = 'The node tries to write the data again. If that fails';
 const SAVE_DATA = 'export the data before you stop this node, or replace the node if other nodes have the data';
 
@@ -35,11 +36,11 @@ export interface FileCheckOptions extends Omit<MetadataCheckOptions, 'engine'> {
 }
 
 interface Loss {
-  /** Names the file. */
-  readonly what: string;
+  /** For the lock and the manifest, `path` is the data directory. */
+  readonly kind: 'path' | 'lock' | 'manifest';
+  readonly path: string;
   /** Absent if the operator must act. A repair then could mix this node's files with other files. */
   readonly repair?: () => Promise<unknown>;
-  readonly remedy?: string;
 }
 
 export class FileCheck {
@@ -49,6 +50,8 @@ export class FileCheck {
   /** A running node never changes the size of a segment. */
   #segmentBytes = 0;
   readonly #damagedTables = new Set<number>();
+  /** What the last check has found. */
+  #loss: Loss | null = null;
   #running: Promise<DamagedFileJson[]> | null = null;
   #nextRepairMs = -Infinity;
   #timer: Timer | null = null;
@@ -87,13 +90,14 @@ export class FileCheck {
     const { clock, logger } = this.#options;
     const found: DamagedFileJson[] = [];
     for (let loss = await this.#check(); loss !== null;) {
-      const { what, repair } = loss;
+      const lost: Loss = loss;
+      const [name, repair] = [nameOf(lost), lost.repair];
       if (repair === undefined || this.#isClosed || clock.monotonicMs() < this.#nextRepairMs)
         return [...found, { message: messageOf(loss), isRewritten: false }];
-      await repair().catch((error: unknown) => logger.warn({ reason: errorMessage(error) }, `cannot repair ${what}`));
+      await repair().catch((error: unknown) => logger.warn({ reason: errorMessage(error) }, `cannot repair ${name}`));
       loss = await this.#check();
-      if (loss?.what === what) this.#nextRepairMs = clock.monotonicMs() + REPAIR_PAUSE_MS;
-      else found.push({ message: `${what} was deleted, replaced or moved`, isRewritten: true });
+      if (isSameFile(loss, lost)) this.#nextRepairMs = clock.monotonicMs() + REPAIR_PAUSE_MS;
+      else found.push({ message: `${name} was deleted, replaced or moved`, isRewritten: true });
     }
     return found;
   }
@@ -101,44 +105,46 @@ export class FileCheck {
   async #check(): Promise<Loss | null> {
     const { host, engine, logger } = this.#options;
     const loss = (await this.#findInDirectories()) ?? (await this.#findInMetadata()) ?? (await this.#findInData());
-    const message = loss === null ? undefined : messageOf(loss);
     // The directory may belong to another process by now.
     if (loss !== null && loss.repair === undefined) void engine.splits.deferCompactions(2 * CHECK_INTERVAL_MS);
-    if (message === host.proposing.lostFile?.message) return loss;
+    if (isSameFile(loss, this.#loss) && isRepairable(loss) === isRepairable(this.#loss)) return loss;
+    this.#loss = loss;
     // After `not_ready`, a write waits for the repair or for another leader.
-    host.proposing.lostFile = message === undefined ? null : new CairnError('not_ready', message);
-    if (message !== undefined) logger.error({}, message);
+    host.proposing.lostFile = loss === null ? null : new CairnError('not_ready', messageOf(loss));
+    if (loss !== null) logger.error({}, messageOf(loss));
     else logger.warn({}, 'the data directory is complete again, and the node takes writes');
     return loss;
   }
 
   async #findInDirectories(): Promise<Loss | null> {
     const { disk, engine, dataDir, isDirectoryInPlace } = this.#options;
-    for (const path of [dataDir, logDirectory(dataDir)]) if (!(await disk.exists(path))) return { what: path };
-    const remedy = 'If only LOCK is gone, restart this node. Otherwise move the directory back. If you cannot';
-    if (!(await isDirectoryInPlace())) return { what: `${dataDir} or its file LOCK`, remedy };
+    for (const path of [dataDir, logDirectory(dataDir)]) if (!(await disk.exists(path))) return { kind: 'path', path };
+    if (!(await isDirectoryInPlace())) return { kind: 'lock', path: dataDir };
     const tables = `${dataDir}/${TABLES_DIRECTORY}`;
     if (await disk.exists(tables)) return null;
     // The folder of a small store is empty, and cleanup jobs remove empty folders.
     const repair = (): Promise<void> => disk.makeDirectory(tables).then(() => disk.syncDirectory(dataDir));
-    return engine.damage.liveTables().length === 0 ? { what: tables, repair } : { what: tables };
+    return engine.damage.liveTables().length === 0
+      ? { kind: 'path', path: tables, repair }
+      : { kind: 'path', path: tables };
   }
 
   async #findInMetadata(): Promise<Loss | null> {
     const { engine, metadata, dataDir } = this.#options;
     const repair = (): Promise<unknown> => metadata.run();
-    if (!(await engine.isManifestInPlace())) return { what: `the manifest or CURRENT in ${dataDir}`, repair };
+    if (!(await engine.isManifestInPlace())) return { kind: 'manifest', path: dataDir, repair };
     const path = await this.#findAbsent(() => metadata.jsonPaths());
-    return path === null ? null : { what: path, repair };
+    return path === null ? null : { kind: 'path', path, repair };
   }
 
   async #findInData(): Promise<Loss | null> {
     const { engine, log, replaceLog } = this.#options;
     const missing = await engine.findMissingTables();
     const table = missing.find(({ fileNumber, isOpen }) => isOpen && !this.#damagedTables.has(fileNumber));
-    if (table !== undefined) return { what: table.path, repair: () => this.#restoreTable(table.fileNumber) };
+    if (table !== undefined)
+      return { kind: 'path', path: table.path, repair: () => this.#restoreTable(table.fileNumber) };
     const path = (await this.#findAbsent(() => log.segmentPaths)) ?? (await this.#findReplacedSegment());
-    return path === null ? null : { what: path, repair: replaceLog };
+    return path === null ? null : { kind: 'path', path, repair: replaceLog };
   }
 
   /** A start accepts a missing table as damage. So a table that cannot be restored is left to the repair by peers. */
@@ -179,6 +185,19 @@ export class FileCheck {
   }
 }
 
-function messageOf({ what, repair, remedy = repair === undefined ? PUT_BACK : REPAIRING }: Loss): string {
-  return `${what} was deleted, replaced or moved, so this node takes no writes. ${remedy}, ${SAVE_DATA}`;
+function isSameFile(a: Loss | null, b: Loss | null): boolean {
+  return a?.kind === b?.kind && a?.path === b?.path;
+}
+
+function isRepairable(loss: Loss | null): boolean {
+  return loss?.repair !== undefined;
+}
+
+function nameOf({ kind, path }: Loss): string {
+  return { path, lock: `${path} or its file LOCK`, manifest: `the manifest or CURRENT in ${path}` }[kind];
+}
+
+function messageOf(loss: Loss): string {
+  const remedy = isRepairable(loss) ? REPAIRING : loss.kind === 'lock' ? LOCK_REMEDY : PUT_BACK;
+  return `${nameOf(loss)} was deleted, replaced or moved, so this node takes no writes. ${remedy}, ${SAVE_DATA}`;
 }
