@@ -109,9 +109,9 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
   });
 
   await t.test('the status, doctor and a metric show the offset', async () => {
-    assert.match(await run('cluster status'), /8\.0 h ahead of the wall clock/);
+    assert.match(await run('cluster status'), /(?:8 h|7 h 59 min) ahead of the wall clock/);
     const doctor = await cairn(node, '', 'doctor');
-    assert.match(doctor.out, /8\.0 h ahead of the wall clock/, doctor.err);
+    assert.match(doctor.out, /(?:8 h|7 h 59 min) ahead of the wall clock/, doctor.err);
     const metrics = await (await fetch(`http://127.0.0.1:${node.managementPort}/metrics`)).text();
     assert.match(metrics, /^cairn_clock_offset_seconds 28\d{3}\b/m);
   });

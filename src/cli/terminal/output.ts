@@ -183,12 +183,6 @@ export function timeOf(revision: number, clockSteps: ClockSteps = clusterClockSt
   return new Date(wallMsAt(clockSteps, revision)).toISOString();
 }
 
-/** How far a feed or a trigger is behind. */
-export function lagText(seconds: number): string {
-  if (seconds < 120) return `${Math.round(seconds)} s`;
-  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
-}
-
 export function valueCell(entry: RawEntry): string {
   return entry.contentType === 'application/json'
     ? textOf(entry.bytes)

@@ -4,6 +4,8 @@ import type { NodeEntry } from '../../base/cluster-json.js';
 import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-json.js';
 import type { Slowness } from '../../base/slowness.js';
 import type { SplitSpace } from '../../base/split-json.js';
+import { durationText } from './duration-text.js';
+import { sizeText } from './size-text.js';
 
 export interface NodeProblem {
   readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock' | 'low space' | 'token expires';
@@ -50,7 +52,7 @@ function tokenProblem(id: string, expiresAt: string): NodeProblem {
 function splitSpaceProblems(id: string, { neededBytes, freeBytes }: SplitSpace): NodeProblem[] {
   if (neededBytes <= SPLIT_SPACE_SHARE * freeBytes) return [];
   const fits = neededBytes <= freeBytes;
-  const [needed, free] = [neededBytes, freeBytes].map((bytes) => `${(bytes / 2 ** 30).toFixed(2)} GiB`);
+  const [needed, free] = [neededBytes, freeBytes].map(sizeText);
   const summary = `${id} ${fits ? 'may soon lack' : 'lacks'} the disk space for a split: it needs ${needed}, and ${free} are free`;
   const remedy = fits
     ? 'If the data will grow, add nodes now, or run `cairn cluster split --partitions N`.'
@@ -59,13 +61,11 @@ function splitSpaceProblems(id: string, { neededBytes, freeBytes }: SplitSpace):
 }
 
 function clockProblem(id: string, offsetMs: number): NodeProblem {
-  const duration = (ms: number): string =>
-    ms < 3_600_000 ? `${Math.ceil(ms / 1000)} s` : `${(ms / 3_600_000).toFixed(1)} h`;
   return {
     kind: 'clock',
-    summary: `The revisions of ${id} are ${duration(offsetMs)} ahead of the wall clock, which was set back`,
+    summary: `The revisions of ${id} are ${durationText(offsetMs)} ahead of the wall clock, which was set back`,
     // The revision clock loses a sixteenth of the time that passes.
-    advice: `Check NTP. If the wall clock is right, it catches up in ${duration(16 * offsetMs)}, and times are converted until then.`,
+    advice: `Check NTP. If the wall clock is right, it catches up in ${durationText(16 * offsetMs)}, and times are converted until then.`,
   };
 }
 

@@ -1,4 +1,4 @@
-import { shell } from '../code/shell-argument.js';
+import { shellWord } from '../../base/shell-word.js';
 import type { NodeState } from './health.js';
 
 /** How one more node joins. */
@@ -35,10 +35,10 @@ export function joining(
   );
   const isEncrypted = nodes.some(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');
   const lines = [
-    `cairn serve --node-id ${name} --data-dir ./data-${name}${zone === null ? '' : ` --zone ${shell(zone)}`}`,
+    `cairn serve --node-id ${name} --data-dir ./data-${name}${zone === null ? '' : ` --zone ${shellWord(zone)}`}`,
     ...(isReachable
-      ? [`--host ITS_ADDRESS --join ${shell(reachable.slice(0, 2).join(',') || 'NODE_ADDRESS:9091')}`, safety]
-      : [ports.join(' '), `--join ${shell(all.slice(0, 2).join(','))}`, ...(isSecure ? [safety] : [])]),
+      ? [`--host ITS_ADDRESS --join ${shellWord(reachable.slice(0, 2).join(',') || 'NODE_ADDRESS:9091')}`, safety]
+      : [ports.join(' '), `--join ${shellWord(all.slice(0, 2).join(','))}`, ...(isSecure ? [safety] : [])]),
     ...(isEncrypted ? ['--encryption-key-file KEY_FILE'] : []),
   ];
   return { isReachable, command: lines.join(' \\\n  ') };

@@ -3,6 +3,7 @@
 import type { FeedStartJson } from '../../base/feed-json.js';
 import type { Role } from '../../base/roles.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
+import { shellWord } from '../../base/shell-word.js';
 import type {
   AccessKind,
   BackupPlan,
@@ -14,7 +15,6 @@ import type {
 import * as calls from '../../client/management/calls.js';
 import { createFeedCall } from '../api/feeds.js';
 import { compact } from '../json/text.js';
-import { shell } from './shell-argument.js';
 import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
 
 /** Options without a value are left out. */
@@ -177,8 +177,8 @@ function curl({ method, path, body, secrets = {} }: Call): string {
   const call = curlCall(method, path);
   if (body === undefined) return call;
   const hidden = Object.entries(secrets).map(([member, variable]) => `${member}: env.${variable}`);
-  if (hidden.length === 0) return `${call} \\\n  -d ${shell(body)}`;
-  return `jq -n ${shell(`${body} + {${hidden.join(', ')}}`)} \\\n  | ${call} -d @-`;
+  if (hidden.length === 0) return `${call} \\\n  -d ${shellWord(body)}`;
+  return `jq -n ${shellWord(`${body} + {${hidden.join(', ')}}`)} \\\n  | ${call} -d @-`;
 }
 
 function typescript({ method, path, body, secrets = {} }: Call): string {
@@ -213,7 +213,7 @@ function manage(words: string, operands: readonly string[] = [], options: Option
 }
 
 function withInput(text: string, cli: string): string {
-  return `printf %s ${shell(text)} \\\n  | ${cli}`;
+  return `printf %s ${shellWord(text)} \\\n  | ${cli}`;
 }
 
 function schemaCommand(word: string, operands: readonly string[], options: Options = {}): string {
@@ -230,9 +230,9 @@ function overHttp(words: string, operands: readonly string[], options: Options =
 
 function command(words: string, operands: readonly string[], options: Options): string {
   const flags = Object.entries(options).flatMap(([name, value]) =>
-    value === undefined || value === false ? [] : value === true ? `--${name}` : `--${name} ${shell(value)}`,
+    value === undefined || value === false ? [] : value === true ? `--${name}` : `--${name} ${shellWord(value)}`,
   );
-  const quoted = operands.map(shell);
+  const quoted = operands.map(shellWord);
   const looksLikeOption = operands.some((operand) => /^-./s.test(operand));
   return ['cairn', words, ...(looksLikeOption ? [...flags, '--', ...quoted] : [...quoted, ...flags])].join(' ');
 }

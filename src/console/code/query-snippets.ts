@@ -1,4 +1,5 @@
 // Code for the query or aggregate of a form that has no `formProblemOf`.
+import { shellWord } from '../../base/shell-word.js';
 import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { QUERY_PATHS } from '../api/queries.js';
 import { survivesDoubles } from '../json/order.js';
@@ -13,12 +14,11 @@ import {
   type QueryForm,
 } from '../query/query-form.js';
 import type { Action } from './code-button.js';
-import { shell } from './shell-argument.js';
 import { cli, curl, literal, typescript } from './snippets.js';
 
 export function queryActions(form: QueryForm): Action[] {
   const options = clientOptions(form);
-  const post = (body: string): string => `${curl('POST', QUERY_PATHS[form.mode])} \\\n  -d ${shell(body)}`;
+  const post = (body: string): string => `${curl('POST', QUERY_PATHS[form.mode])} \\\n  -d ${shellWord(body)}`;
   const explain = {
     curl: post(requestOf(form, { explain: true })),
     typescript: typescript(`console.log(await cairn.explain(${options}));`),
@@ -64,7 +64,7 @@ function command(form: QueryForm, more: readonly string[]): string {
     ...more,
   ];
   const word = mode === 'find' ? 'query' : 'aggregate';
-  const operands = [prefix, ...(mode === 'find' && filter !== '' ? [filter] : [])].map(shell);
+  const operands = [prefix, ...(mode === 'find' && filter !== '' ? [filter] : [])].map(shellWord);
   // A prefix like `-a` must not become an option.
   if (prefix.startsWith('-')) return [cli([word, ...flags].join(' ')), '--', ...operands].join(' ');
   return cli([word, ...operands, ...flags].join(' '));
@@ -107,5 +107,5 @@ function columnArgument(column: string, computations: ReadonlyMap<string, Comput
 }
 
 function flag(name: string, value: string): string {
-  return `--${name}${value.startsWith('-') ? '=' : ' '}${shell(value)}`;
+  return `--${name}${value.startsWith('-') ? '=' : ' '}${shellWord(value)}`;
 }

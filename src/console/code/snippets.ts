@@ -1,11 +1,11 @@
 import { signal } from '@preact/signals';
+import { shellWord } from '../../base/shell-word.js';
 import { query } from '../../client/management/calls.js';
 import { keyPath, type RangeOptions } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { compact } from '../json/text.js';
 import { session } from '../state/session.js';
 import type { Language } from '../state/settings.js';
-import { shell } from './shell-argument.js';
 
 /** One action as code in each language. */
 export type Snippets = Readonly<Record<Language, string>>;
@@ -38,7 +38,7 @@ export function putSnippets(key: string, value: string, ifRevision: number, ttlS
   return {
     curl: isLong
       ? `${bodyAround('cat value.json', ttlSeconds)} \\\n  | ${put} -H ${header} --data-binary @-`
-      : `${put} -H ${header} \\\n  -d ${shell(`{"value": ${json}${ttlMember(ttlSeconds)}}`)}`,
+      : `${put} -H ${header} \\\n  -d ${shellWord(`{"value": ${json}${ttlMember(ttlSeconds)}}`)}`,
     typescript: isLong
       ? typescript(
           putRaw(key, `await readFile('value.json')`, options),
@@ -51,7 +51,7 @@ export function putSnippets(key: string, value: string, ifRevision: number, ttlS
             : putRaw(key, `Buffer.from(${literal(json)})`, options),
         ),
     cli: cli(
-      `put ${keyWord(key)} ${isLong ? '--file value.json' : shell(json)} ${flag}${ttlSeconds === null ? '' : ` --ttl ${ttlSeconds}`}`,
+      `put ${keyWord(key)} ${isLong ? '--file value.json' : shellWord(json)} ${flag}${ttlSeconds === null ? '' : ` --ttl ${ttlSeconds}`}`,
     ),
   };
 }
@@ -87,14 +87,14 @@ export function deleteSnippets(key: string): Snippets {
 
 /** `contentType`: '' for JSON. */
 export function restoreSnippets(key: string, at: number, contentType: string, ttlSeconds: number | null): Snippets {
-  const read = `curl -sSf ${authorization()}${shell(`${location.origin}${keyPath(key)}?raw=true&at=${at}`)}`;
+  const read = `curl -sSf ${authorization()}${shellWord(`${location.origin}${keyPath(key)}?raw=true&at=${at}`)}`;
   const put = curl('PUT', keyPath(key));
   const expiry = ttlSeconds === null ? '' : `, ttlSeconds: ${ttlSeconds}`;
   return {
     curl:
       contentType === ''
         ? `${bodyAround(read, ttlSeconds)} \\\n  | ${put} --data-binary @-`
-        : `${read} -o value \\\n  && ${put} -H ${shell(`Content-Type: ${contentType}`)} --data-binary @value` +
+        : `${read} -o value \\\n  && ${put} -H ${shellWord(`Content-Type: ${contentType}`)} --data-binary @value` +
           (ttlSeconds === null ? '' : ` \\\n  && ${expirySnippets(key, ttlSeconds).curl}`),
     typescript: typescript(
       `const then = await cairn.getRaw(${literal(key)}, { at: ${at} });\nif (then !== null) await cairn.putRaw(${literal(key)}, then.bytes, { contentType: then.contentType${expiry} });`,
@@ -131,14 +131,14 @@ export function exportSnippets(prefix: string, at: number | undefined, file: str
   const path = `/api/v1/kv/range${query({ prefix, at, download: true })}`;
   const headers = hasUser() ? ', {\n  headers: { Authorization: `Bearer ${process.env.CAIRN_TOKEN}` },\n}' : '';
   return {
-    curl: `${curlAllKeys(prefix, at)} --fail -o ${shell(file)}`,
+    curl: `${curlAllKeys(prefix, at)} --fail -o ${shellWord(file)}`,
     typescript: [
       `import { writeFile } from 'node:fs/promises';\n`,
       `const response = await fetch(${literal(location.origin + path)}${headers});`,
       'if (!response.ok || response.body === null) throw new Error(await response.text());',
       `await writeFile(${literal(file)}, response.body);`,
     ].join('\n'),
-    cli: cliWithPrefix(`export${atFlag(at)} --output ${shell(file)}`, prefix),
+    cli: cliWithPrefix(`export${atFlag(at)} --output ${shellWord(file)}`, prefix),
   };
 }
 
@@ -155,25 +155,25 @@ export function deletePrefixSnippets(prefix: string): Snippets {
   return {
     curl: [
       '# A call deletes about 10,000 keys. Its answer has a cursor while more are left.',
-      `while answer=$(${curl('POST', '/api/v1/kv/range/delete')} -sS --retry 5 \\\n  -d ${shell(JSON.stringify({ prefix }))})`,
+      `while answer=$(${curl('POST', '/api/v1/kv/range/delete')} -sS --retry 5 \\\n  -d ${shellWord(JSON.stringify({ prefix }))})`,
       `do echo "$answer"; echo "$answer" | grep -q '"cursor":' || break; done`,
     ].join('\n'),
     typescript: typescript(`await cairn.deleteRange({ prefix: ${literal(prefix)} });`),
-    cli: cli(prefix === '' ? 'del --all' : `del --prefix ${shell(prefix)}`),
+    cli: cli(prefix === '' ? 'del --all' : `del --prefix ${shellWord(prefix)}`),
   };
 }
 
 export function watchSnippets(target: { readonly key: string } | { readonly prefix: string }): Snippets {
   const [name, text] = 'key' in target ? (['key', target.key] as const) : (['prefix', target.prefix] as const);
   return {
-    curl: `curl -N ${authorization()}${shell(`${location.origin}/api/v1/watch${query({ [name]: text })}`)}`,
+    curl: `curl -N ${authorization()}${shellWord(`${location.origin}/api/v1/watch${query({ [name]: text })}`)}`,
     typescript: typescript(`for await (const event of cairn.watch({ ${name}: ${literal(text)} })) console.log(event);`),
-    cli: name === 'key' ? cli(`watch --key ${shell(text)}`) : cliWithPrefix('watch', text),
+    cli: name === 'key' ? cli(`watch --key ${shellWord(text)}`) : cliWithPrefix('watch', text),
   };
 }
 
 export function curl(method: string, path: string): string {
-  return `curl ${authorization()}${method === 'GET' ? '' : `-X ${method} `}${shell(location.origin + path)}`;
+  return `curl ${authorization()}${method === 'GET' ? '' : `-X ${method} `}${shellWord(location.origin + path)}`;
 }
 
 /** Commands and programs take the token from CAIRN_TOKEN, which `cairn auth login` prints. */
@@ -196,14 +196,14 @@ export function typescript(line: string, imports = ''): string {
 
 /** Without the URL, a variable or the current context would send the command to another cluster. */
 export function cli(command: string): string {
-  return `cairn ${command} --url ${shell(location.origin)}`;
+  return `cairn ${command} --url ${shellWord(location.origin)}`;
 }
 
 /** A prefix like `-a` must not become an option. */
 function cliWithPrefix(command: string, prefix: string): string {
   return prefix.startsWith('-')
-    ? `${cli(command)} -- ${shell(prefix)}`
-    : cli(command.replace(/^\w+/, (name) => `${name} ${shell(prefix)}`));
+    ? `${cli(command)} -- ${shellWord(prefix)}`
+    : cli(command.replace(/^\w+/, (name) => `${name} ${shellWord(prefix)}`));
 }
 
 function atFlag(at: number | undefined): string {
@@ -216,7 +216,7 @@ export function literal(text: string): string {
 
 /** A key as an argument of `cairn`. One like `--all` must not become an option. */
 export function keyWord(key: string): string {
-  if (!key.startsWith('-')) return shell(key);
+  if (!key.startsWith('-')) return shellWord(key);
   return `--key-base64 ${btoa(String.fromCharCode(...new TextEncoder().encode(key)))}`;
 }
 

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
+import { shellWord } from '../../base/shell-word.js';
 import { timeMsOf } from '../api/cluster-time.js';
 import { readKey, readRange, type Stored } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { writeOnce } from '../api/write-once.js';
 import { Code } from '../code/code-block.js';
-import { shell } from '../code/shell-argument.js';
 import { cli } from '../code/snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { showToast } from '../parts/toasts.js';
@@ -67,7 +67,9 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       ) : (
         <Effects differences={found} />
       )}
-      {number > MAX_RESTORED && prefix !== '' && <Code text={cli(`restore --prefix ${shell(prefix)} --at ${at}`)} />}
+      {number > MAX_RESTORED && prefix !== '' && (
+        <Code text={cli(`restore --prefix ${shellWord(prefix)} --at ${at}`)} />
+      )}
     </Confirm>
   );
 }

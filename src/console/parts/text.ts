@@ -1,3 +1,5 @@
+import { durationText } from '../../client/management/duration-text.js';
+
 const NUMBER = new Intl.NumberFormat('en');
 const SHORT = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 
@@ -22,20 +24,11 @@ export function shortNumber(number: number): string {
 }
 
 export { sizeText as bytes } from '../../client/management/size-text.js';
-
-export function duration(milliseconds: number): string {
-  const seconds = Math.round(milliseconds / 1000);
-  if (seconds < 60) return `${seconds} s`;
-  const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return seconds % 60 === 0 || minutes >= 10 ? `${minutes} min` : `${minutes} min ${seconds % 60} s`;
-  const hours = Math.floor(minutes / 60);
-  if (hours < 48) return minutes % 60 === 0 ? `${hours} h` : `${hours} h ${minutes % 60} min`;
-  return `${Math.floor(hours / 24)} days`;
-}
+export { durationText as duration };
 
 /** Rounds down to the minute, so that the text does not change all the time. */
 export function roughly(milliseconds: number): string {
-  return duration(milliseconds < 60_000 ? milliseconds : Math.floor(milliseconds / 60_000) * 60_000);
+  return durationText(milliseconds < 60_000 ? milliseconds : Math.floor(milliseconds / 60_000) * 60_000);
 }
 
 export function ago(timeMs: number, nowMs: number): string {

@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { build } from 'hdr-histogram-js';
+import { sizeText } from '../../../client/management/size-text.js';
 import { loadedAllocator } from '../../../platform/process/allocator.js';
 import { readSystemFile } from '../../../platform/process/machine-limits.js';
 import { diskSpaceSync } from '../../../platform/disk/disk-space.js';
@@ -191,7 +192,7 @@ function disk(dataDir: string, syncs: number): Finding[] {
     const space: Finding = {
       check: 'free space',
       status: freeBytes < LITTLE_SPACE_BYTES ? 'warn' : 'ok',
-      detail: `${(freeBytes / GIBIBYTE).toFixed(1)} GiB in ${directory}`,
+      detail: `${sizeText(freeBytes)} in ${directory}`,
     };
     const file = system.open(probe, 'create');
     try {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { sizeText } from '../../../client/management/size-text.js';
 import { clockStepsIn } from '../../../streams/backup/restore/past-settings.js';
 import { bytesIn, listBackup } from '../../../streams/backup/format/names.js';
 import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../streams/backup/write/retention.js';
@@ -97,8 +98,4 @@ async function runPrune(terminal: Terminal, name: string, options: PruneOptions)
   const erased = stored.withDeleted ? await prune(stored.withDeleted(), keep, nowMs, () => isDry) : deleted;
   const answer = { ...(isDry && { dryRun: true }), ...(erased.files > deleted.files ? erased : deleted) };
   await write(terminal, `${JSON.stringify(answer)}\n`);
-}
-
-function sizeText(bytes: number): string {
-  return bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 }

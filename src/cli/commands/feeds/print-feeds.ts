@@ -5,10 +5,10 @@ import type {
   ShownSinkJson,
   StoredFeedJson,
 } from '../../../base/feed-json.js';
+import { durationText } from '../../../client/management/duration-text.js';
 import type { Answer } from '../../connect/call-management.js';
 import {
   labelled,
-  lagText,
   printable,
   say,
   tabbed,
@@ -31,7 +31,7 @@ export async function printList(terminal: Terminal, output: OutputFormat, list: 
   if (output === 'json') return write(terminal, `${list.text}\n`);
   const rows = items.map(({ name, state, lagSeconds, prefix, sink }) => {
     if (output === 'raw') return [name, state, String(lagSeconds), prefix, sinkText(sink)];
-    return [name, state, lagText(lagSeconds), prefix || '(all keys)', sinkText(sink)];
+    return [name, state, durationText(lagSeconds * 1000), prefix || '(all keys)', sinkText(sink)];
   });
   await write(terminal, output === 'raw' ? tabbed(rows) : table(HEADER, rows));
   // A cell of the table would cut an error short.
@@ -52,7 +52,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     'failed batch': failedBatch && batchText(failedBatch),
     'failed keys': failedBatch && batchKeysText(failedBatch),
     checkpoint: revision === 0 ? 'none until the initial values are delivered' : `${revision} (${timeOf(revision)})`,
-    lag: lagText(lagSeconds),
+    lag: durationText(lagSeconds * 1000),
     run: String(run),
     prefix: JSON.stringify(prefix),
     filter: membersOf(Buffer.from(answer.text)).get('filter')?.toString(),
@@ -68,7 +68,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
 
 export function troubleText({ name, state, lagSeconds, error }: FeedJson): string {
   const cause = error === undefined ? '' : `: ${error}`;
-  return printable(`the feed ${name} is ${state}, and ${lagText(lagSeconds)} behind${cause}`);
+  return printable(`the feed ${name} is ${state}, and ${durationText(lagSeconds * 1000)} behind${cause}`);
 }
 
 /** Describes a batch without its keys. */

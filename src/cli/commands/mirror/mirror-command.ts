@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { REWOUND, type MirrorStatusJson } from '../../../base/mirror-json.js';
 import { NO_BACKUP } from '../../../base/promotion-json.js';
 import * as calls from '../../../client/management/calls.js';
+import { durationText } from '../../../client/management/duration-text.js';
 import {
   addManagementOptions,
   callManagement,
@@ -12,7 +13,6 @@ import {
 import { EXIT_CODES, NotServingError, ReportedError, UsageError } from '../../exit-code.js';
 import {
   labelled,
-  lagText,
   printable,
   say,
   tabbed,
@@ -189,7 +189,11 @@ function factsText(status: MirrorStatusJson): string {
 
 function standbysText({ standbys = [] }: MirrorStatusJson): string {
   if (standbys.length === 0) return '';
-  const rows = standbys.map(({ name, revision, lagSeconds }) => [name, lagText(lagSeconds), watermarkText(revision)]);
+  const rows = standbys.map(({ name, revision, lagSeconds }) => [
+    name,
+    durationText(lagSeconds * 1000),
+    watermarkText(revision),
+  ]);
   return `\n${table(['STANDBY', 'LAG', 'MARK'], rows)}`;
 }
 
@@ -210,5 +214,5 @@ function watermarkText(revision: number): string {
 
 function stalenessText(ms: number | undefined): string {
   if (ms === undefined) return 'unknown';
-  return `at most ${ms < 10_000 ? `${Math.ceil(ms)} ms` : lagText(ms / 1000)}`;
+  return `at most ${ms < 10_000 ? `${Math.ceil(ms)} ms` : durationText(ms)}`;
 }

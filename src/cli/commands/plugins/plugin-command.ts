@@ -1,9 +1,9 @@
 import { Option, type Command } from 'commander';
 import type { PluginJson, PluginsJson } from '../../../base/plugin-json.js';
 import * as calls from '../../../client/management/calls.js';
+import { durationText } from '../../../client/management/duration-text.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import {
-  lagText,
   printable,
   say,
   table,
@@ -61,7 +61,7 @@ function triggerRows(plugin: PluginJson): string[][] {
     plugin.name,
     name,
     runsHere ? 'here' : 'not here',
-    lagSeconds === undefined ? '-' : lagText(lagSeconds),
+    lagSeconds === undefined ? '-' : durationText(lagSeconds * 1000),
   ]);
 }
 

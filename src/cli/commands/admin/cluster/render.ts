@@ -1,14 +1,15 @@
 import type { NodeEntry, ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
 import type { SplitStatus } from '../../../../base/split-json.js';
+import { durationText } from '../../../../client/management/duration-text.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
 import { acceptanceText, redundancyProblem } from '../../../../client/management/redundancy.js';
+import { sizeText } from '../../../../client/management/size-text.js';
 import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
 import { encryptionProgress, isBackupPaused } from '../../../../server/api/management/encryption-progress.js';
 import { table } from '../../../terminal/output.js';
 import { NO_BACKUP } from '../../../../base/promotion-json.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
 
-const MEBIBYTE = 1 << 20;
 const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
 /** The most partitions that are listed without --partitions. */
 const MAX_GROUPS = 5;
@@ -102,10 +103,6 @@ function problemLines(node: NodeView): string[] {
   ];
 }
 
-export function mibText(bytes: number): string {
-  return `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
-}
-
 /** A node behind a broken link is not down, although the responding node may not reach it. */
 function nodesDown(nodes: readonly NodeView[]): ReadonlySet<string> {
   const down = nodes.filter(({ state, brokenLinks }) => state === 'not_reached' && brokenLinks === undefined);
@@ -162,31 +159,14 @@ function nodeRow(node: NodeView, nowMs: number): string[] {
     roundTripMs === undefined ? '-' : `${roundTripMs.toFixed(1)} ms`,
     version ?? '-',
     String(highestVersion ?? '-'),
-    startedAt === undefined ? '-' : duration(nowMs - Date.parse(startedAt)),
-    sizeBytes === undefined ? '-' : mibText(sizeBytes),
+    startedAt === undefined ? '-' : durationText(nowMs - Date.parse(startedAt)),
+    sizeBytes === undefined ? '-' : sizeText(sizeBytes),
   ];
 }
 
 function groupRow({ partition, leader, term, commitIndex, followers }: GroupView): string[] {
   const lags = followers?.map(({ id, state, lag }) => `${id} ${lag}${state === 'replicate' ? '' : ` (${state})`}`);
   return [String(partition), leader ?? 'none', String(term), String(commitIndex ?? '-'), lags?.join(', ') || '-'];
-}
-
-/** Formats a duration with its two largest units, such as `3h 5m`. */
-function duration(milliseconds: number): string {
-  const seconds = Math.max(0, Math.floor(milliseconds / 1000));
-  const units: [string, number][] = [
-    ['d', Math.floor(seconds / 86_400)],
-    ['h', Math.floor(seconds / 3600) % 24],
-    ['m', Math.floor(seconds / 60) % 60],
-    ['s', seconds % 60],
-  ];
-  const first = units.findIndex(([, count]) => count > 0);
-  if (first === -1) return '0s';
-  return units
-    .slice(first, first + 2)
-    .map(([unit, count]) => `${count}${unit}`)
-    .join(' ');
 }
 
 /** A row for each zone, with the round trips from it to all zones, then which of them may fail. */

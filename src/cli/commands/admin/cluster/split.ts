@@ -3,6 +3,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { MAX_PARTITIONS, type NodeSplitProgress, type SplitProgress } from '../../../../base/split-json.js';
 import { AuthError, ConflictError } from '../../../../client/errors.js';
 import * as calls from '../../../../client/management/calls.js';
+import { sizeText } from '../../../../client/management/size-text.js';
 import { copiedPercent, describeSplit, partitionCount } from '../../../../client/management/split-text.js';
 import {
   addManagementOptions,
@@ -16,7 +17,7 @@ import { wholeNumber } from '../../../input/numbers.js';
 import { say, table, write, type Terminal } from '../../../terminal/output.js';
 import { startProgress, type Progress } from '../../../terminal/progress.js';
 import { confirm } from '../../../terminal/questions.js';
-import { mibText, splitLines } from './render.js';
+import { splitLines } from './render.js';
 
 type Options = ManagementOptions & {
   readonly partitions?: number;
@@ -171,6 +172,6 @@ function renderProgress(progress: SplitProgress): string {
 
 function rowOf({ id, state, copiedBytes, totalBytes, problem = '-' }: NodeSplitProgress): string[] {
   const hasCopy = state !== 'idle' && state !== 'not_reached';
-  const copied = hasCopy ? `${mibText(copiedBytes)} of ${mibText(totalBytes)}` : '-';
+  const copied = hasCopy ? `${sizeText(copiedBytes)} of ${sizeText(totalBytes)}` : '-';
   return [id, state.replaceAll('_', ' '), copied, problem];
 }

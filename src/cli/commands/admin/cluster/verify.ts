@@ -4,6 +4,7 @@ import type { IntegrityJson, VerificationJson } from '../../../../base/integrity
 import { AuthError } from '../../../../client/errors.js';
 import * as calls from '../../../../client/management/calls.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
+import { sizeText } from '../../../../client/management/size-text.js';
 import {
   callManagement,
   fetchCluster,
@@ -20,7 +21,6 @@ import {
 } from '../../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
 import { startProgress } from '../../../terminal/progress.js';
-import { mibText } from './render.js';
 
 const POLL_MS = 250;
 /** A verification may take hours, so a short outage must not end the wait. */
@@ -110,7 +110,7 @@ async function followVerification(
   { totalTables, totalBytes }: VerificationJson,
   options: ManagementOptions,
 ): Promise<IntegrityJson> {
-  say(terminal, `${node}: verifying ${totalTables} ${totalTables === 1 ? 'table' : 'tables'}, ${mibText(totalBytes)}`);
+  say(terminal, `${node}: verifying ${totalTables} ${totalTables === 1 ? 'table' : 'tables'}, ${sizeText(totalBytes)}`);
   const bar = startProgress(terminal, node, totalTables);
   let printedAtMs = performance.now();
   try {
@@ -150,7 +150,7 @@ function rowOf({ node, result, verification }: Outcome): string[] {
     node,
     result,
     String(checkedTables),
-    mibText(checkedBytes),
+    sizeText(checkedBytes),
     String(damagedTables.length + damagedFiles.length),
   ];
 }
