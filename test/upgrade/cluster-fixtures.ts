@@ -74,6 +74,8 @@ export async function unpackCluster(t: TestContext, name: string): Promise<[Node
   const written = unpackFixture<WrittenCluster>(name, nodes);
   nodes.partitions = shape.fixedPartitions ?? null;
   nodes.token = written.users.adminToken;
+  // The nodes have new addresses. A node finishes a split only after its first announcement of its address has timed out.
+  nodes.requestTimeout = '5s';
   return [nodes, written];
 }
 
@@ -121,7 +123,9 @@ export async function checkSettled(nodes: Nodes, shape: ClusterShape, { state }:
   for (const node of nodes.names) {
     await until(`${node} sees ${shape.partitions} partitions at rest, with ${REPLICAS} replicas each`, async () => {
       const { partitions, members, splits } = await nodes.ask<Status>('management', 'GET', '/cluster', { node });
-      const isWhole = partitions.every(({ replicas, voters }) => replicas.length === REPLICAS && voters.length === REPLICAS);
+      const isWhole = partitions.every(
+        ({ replicas, voters }) => replicas.length === REPLICAS && voters.length === REPLICAS,
+      );
       const isAtRest = members.waiting + members.moving === 0 && splits.split === null;
       return partitions.length === shape.partitions && isWhole && isAtRest;
     });

@@ -16,7 +16,6 @@ const FLAGS = [
   ['--memtable-size-mb', '4'],
   ['--workers', '1'],
   ['--history-window', '1d'],
-  ['--request-timeout', '60s'],
 ].flat();
 const SHIFTED_CLOCK = new URL('./shifted-clock.js', import.meta.url);
 
@@ -55,6 +54,8 @@ export class Nodes {
   clockShiftMs = 0;
   /** The value of `--partitions`. With null, each build takes its default. */
   partitions: number | null = 4;
+  /** The value of `--request-timeout`. The default leaves time for a busy machine. */
+  requestTimeout = '60s';
   /** Each node starts with these too. */
   flags: readonly string[] = [];
   readonly #host: string;
@@ -199,7 +200,8 @@ export class Nodes {
     const hosts = ['--host', this.#host, '--management-host', this.#host];
     const ports = PORTS.flatMap((port) => [`--${port}-port`, String(this.#port(name, port))]);
     const layout = this.partitions === null ? [] : ['--partitions', String(this.partitions)];
-    const settings = [...this.#membership(name), ...layout, ...FLAGS, ...this.flags];
+    const timeout = ['--request-timeout', this.requestTimeout];
+    const settings = [...this.#membership(name), ...layout, ...timeout, ...FLAGS, ...this.flags];
     return [commandOf(build), 'serve', ...own, ...hosts, ...ports, ...settings];
   }
 
