@@ -52,8 +52,9 @@ export function requireFeature(features: Features, feature: Feature, what: strin
 }
 
 export function featureMissing(feature: Feature, what: string): CairnError {
+  const version: number = FEATURE_VERSIONS[feature];
   const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
-  return new CairnError('not_implemented', `${what} needs cluster version ${FEATURE_VERSIONS[feature]}: ${remedy}`);
+  return new CairnError('not_implemented', `${what} needs cluster version ${version}: ${remedy}`);
 }
 
 /** Says why this release does not work with a directory or a peer at this version, and names both ways up. */

@@ -4,7 +4,7 @@
 //
 // `after` allows other parameters, so it cannot verify that checksum, and a truncated cursor would name an earlier key.
 // A page that is requested with `after` therefore wraps its cursor: version u8, checksum u32 of the cursor alone, cursor.
-// Other pages return the bare cursor, because nodes of 0.4.0 must accept it.
+// Other pages return the bare cursor.
 
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
