@@ -23,7 +23,6 @@ export interface ClusterStatus {
   readonly members: MembersStatus | null;
   /** Absent while no node has a zone. Its round trips are those from the node that answers. */
   readonly zones?: ZoneStatus;
-  /** Absent before release 0.5.0. */
   readonly splits?: SplitStatus;
   /** This cluster was promoted, and has no backup although its old source had one. */
   readonly lacksBackup?: true;
@@ -39,20 +38,19 @@ export interface NodeEntry {
   readonly lastSeenAt?: string;
   /** The highest cluster version that the node can run. Absent while it is not reached. */
   readonly highestVersion?: number;
-  /** Absent if the node runs a release without encryption, or has not told its state. */
+  /** Absent if the node has not told its state. */
   readonly encryption?: EncryptionStatus;
   /** Absent while the node is healthy. */
   readonly slow?: Slowness;
   /** The nodes to which this node's link is broken, or was within the last 30 s. Absent if there are none. */
   readonly brokenLinks?: readonly string[];
   readonly version?: string;
-  /** Absent before release 0.4.0. */
   readonly integrity?: IntegrityJson;
   /** How far the revisions are ahead of the wall clock. Absent if the clock never stepped. */
   readonly clockOffsetMs?: number;
   readonly clockSteps?: ClockSteps;
   readonly startedAt?: string;
-  /** The node was started with `--partitions`, which prevents automatic splits. Absent before release 0.5.0. */
+  /** The node was started with `--partitions`, which prevents automatic splits. */
   readonly hasFixedCount?: boolean;
   /** Present while splits are automatic, and the cluster has too few partitions for more nodes. */
   readonly splitSpace?: SplitSpace;
@@ -112,7 +110,6 @@ export interface MembersStatus {
   readonly waiting: number;
   readonly moving: number;
   readonly nodes: readonly (MemberEntry & NodeMoves)[];
-  /** Absent if the node runs an earlier release. */
   readonly redundancy?: Redundancy;
 }
 
@@ -150,7 +147,7 @@ export interface NodeStatuses extends NodeAnswers<ClusterStatus> {
 
 export interface EncryptionProgress {
   /**
-   * `unknown`: a node is silent or runs an older release. `rewriting`: a node has files in plain or
+   * `unknown`: a node is silent. `rewriting`: a node has files in plain or
    * under an earlier key. `partial`: some nodes encrypt, and others do not.
    */
   readonly state: 'unknown' | 'rewriting' | 'partial' | 'encrypted' | 'plain';

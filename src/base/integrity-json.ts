@@ -43,7 +43,6 @@ export interface VerificationJson {
   readonly checkedBytes: number;
   /** Includes tables that have been repaired since. */
   readonly damagedTables: readonly DamagedTableJson[];
-  /** Absent before release 0.5.0. */
   readonly damagedFiles?: readonly DamagedFileJson[];
   /** The first error other than damage that kept a file from being checked. */
   readonly error: string | null;

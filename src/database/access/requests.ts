@@ -14,7 +14,7 @@ export type AccessRequest =
       readonly epoch: number;
       /** The requesting user, or '' for a node itself, which has the token of its data directory. */
       readonly by: string;
-      /** The roles that its token adds, as in `Principal`. Earlier versions ignore them. */
+      /** The roles that its token adds, as in `Principal`. */
       readonly roles?: string | null;
       readonly change: AccessChange;
     }
@@ -24,7 +24,7 @@ export type AccessRequest =
 /** The response to `change` has the epoch that includes the change. */
 export interface AccessResponse {
   readonly epoch: number;
-  /** `known` says how long ago this epoch was certainly the latest. Older releases omit it. */
+  /** `known` says how long ago this epoch was certainly the latest. */
   readonly ageMs?: number | null;
 }
 

@@ -36,7 +36,7 @@ export interface Plan {
   readonly index: IndexPlan | null;
   readonly order: Order;
   readonly sortsInMemory: boolean;
-  /** True if the read may give up its index (index-reads/budgeted-candidates.ts). Earlier releases ignore this. */
+  /** True if the read may give up its index (index-reads/budgeted-candidates.ts). */
   readonly isTentative?: boolean;
 }
 

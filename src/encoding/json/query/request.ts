@@ -1,5 +1,5 @@
 // Checked requests as plain data. They can be sent to a worker as they are, and to another node as JSON.
-// Defaults are filled in, except for the optional members, which the requests of release 0.2.0 lack.
+// Defaults are filled in, except for the optional members.
 import type { FilterNode } from '../filter/filter.js';
 import type { Path } from '../filter/path.js';
 

@@ -20,7 +20,7 @@ export type MembershipRequest =
    * Makes the node lead the partition. Sent to that node, to keep the leadership, and to the leader, to transfer it.
    */
   | { readonly kind: 'lead'; readonly partition: number; readonly nodeId: string }
-  /** Tells a leaving node without replicas to drain its clients. A node of an earlier release rejects this. */
+  /** Tells a leaving node without replicas to drain its clients. */
   | { readonly kind: 'leave'; readonly epoch: number }
   /** A node that may have been removed from these groups sends this to their leaders. */
   | { readonly kind: 'gone'; readonly members: readonly (readonly [group: number, member: MemberId])[] };

@@ -26,7 +26,7 @@ export interface SplitState {
 export interface SplitPlan extends Pick<PlannedSplitJson, 'reason'> {
   readonly to: number;
   readonly beginsAtMs: number;
-  /** The plan holds only in this term of the meta group, because a leader of release 0.5.0 never removes a plan. */
+  /** The plan holds only in this term of the meta group, because a new leader begins the wait again. */
   readonly term: number;
 }
 
