@@ -32,7 +32,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'they run while the node starts, or reopens after a split': [
     'main',
     'platform/child-processes/process-list',
-    'platform/disk/denied-access',
     'platform/http/console-folder',
     'platform/http/uws-library',
     'platform/network/certificates',

@@ -1,4 +1,4 @@
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../encoding/text/shell-word.js';
 import type { NodeState } from './health.js';
 
 /** How one more node joins. */

@@ -3,7 +3,7 @@
 import type { FeedStartJson } from '../../base/feed-json.js';
 import type { Role } from '../../base/roles.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../encoding/text/shell-word.js';
 import type {
   AccessKind,
   BackupPlan,

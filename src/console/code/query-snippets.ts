@@ -1,5 +1,5 @@
 // Code for the query or aggregate of a form that has no `formProblemOf`.
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../encoding/text/shell-word.js';
 import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { QUERY_PATHS } from '../api/queries.js';
 import { survivesDoubles } from '../json/order.js';

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../encoding/text/shell-word.js';
 import { query } from '../../client/management/calls.js';
 import { keyPath, type RangeOptions } from '../api/keys.js';
 import { requestJson } from '../api/request.js';

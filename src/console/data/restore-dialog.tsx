@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../encoding/text/shell-word.js';
 import { timeMsOf } from '../api/cluster-time.js';
 import { readKey, readRange, type Stored } from '../api/keys.js';
 import { requestJson } from '../api/request.js';

@@ -3,7 +3,7 @@
 // begun a new timeline, because it may have started from an older copy of its data directory.
 
 import { REWOUND } from '../../base/mirror-json.js';
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../encoding/text/shell-word.js';
 import { revisionToMs, type Revision } from '../../base/times.js';
 import { isBeyond, type Position } from '../../replication/cluster/timelines.js';
 import { type Lineage, type MirrorState, type StoredWatermark, servedPrefixes } from './state.js';

@@ -1,7 +1,7 @@
 // What `cairn query` and `cairn aggregate` share.
 
 import { Option, type Command } from 'commander';
-import { shellWord } from '../../../base/shell-word.js';
+import { shellWord } from '../../../encoding/text/shell-word.js';
 import { QueryError, type CairnClient, type Explanation, type IndexDefinition } from '../../../client/index.js';
 import type { SelectionOptions } from '../../../client/query-types.js';
 import { commandName } from '../../command-name.js';

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { shellWord } from '../../../base/shell-word.js';
+import { shellWord } from '../../../encoding/text/shell-word.js';
 import { neverBlock, openLineOutput } from '../../../platform/process/line-output.js';
 import { commandName } from '../../command-name.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';

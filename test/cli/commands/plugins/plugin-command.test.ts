@@ -52,7 +52,7 @@ shop    GET /orders/:id
 
 PLUGIN  TRIGGER  RUNS      LAG
 shop    audit    here      1 s
-shop    mail     here      6 min
+shop    mail     here      6 min 40 s
 shop    new      not here  -
 `,
   );

@@ -1,4 +1,4 @@
-import { shellWord } from '../../../../base/shell-word.js';
+import { shellWord } from '../../../../encoding/text/shell-word.js';
 import * as calls from '../../../../client/management/calls.js';
 import { callManagement } from '../../../connect/call-management.js';
 import { readToken } from '../../../connect/token-option.js';

@@ -1,5 +1,5 @@
 import { setTimeout as after } from 'node:timers/promises';
-import { shellWord } from '../../../../base/shell-word.js';
+import { shellWord } from '../../../../encoding/text/shell-word.js';
 import type { ClusterStatus } from '../../../../base/cluster-json.js';
 import { OPTIONS } from '../../../../server/config/options.js';
 import { commandName } from '../../../command-name.js';

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { shellWord } from '../../../../base/shell-word.js';
+import { shellWord } from '../../../../encoding/text/shell-word.js';
 import { valueProblem } from '../../../../database/commands/write-limits.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';

@@ -2,7 +2,7 @@
 // would store the whole list as one value, which is seldom meant. So it warns, and suggests a path for `--records`.
 
 import { CairnError } from '../../../../base/errors.js';
-import { shellWord } from '../../../../base/shell-word.js';
+import { shellWord } from '../../../../encoding/text/shell-word.js';
 import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { printable } from '../../../terminal/output.js';
 import type { ReadOptions } from './format.js';
