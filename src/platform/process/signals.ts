@@ -3,7 +3,7 @@
  * `nohup` has set, and opens its debugger on SIGUSR1, which other servers use to rotate their logs.
  * And as process 1 of a container, a process ignores every signal that it does not handle.
  */
-import { closeSync, constants as files, fstatSync, openSync, statSync } from 'node:fs';
+import { closeSync, constants as files, fstatSync, openSync, readFileSync, statSync } from 'node:fs';
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 
@@ -33,7 +33,7 @@ export function endUnlessHandled(signal: NodeJS.Signals): void {
 export function outlivesTerminal(): boolean {
   if (isatty(1) || isatty(2) || (process.platform === 'linux' && isatty(0))) return false;
   // A script that reads the output ends with its terminal, and must not leave this process behind.
-  return !(isPipe(1) || isPipe(2)) || !hasControllingTerminal();
+  return !(isPipe(1) || isPipe(2)) || !hasControllingTerminal() || parentIgnoresHangup() || hasInputOfNohup();
 }
 
 /** True if the process was started in a terminal that is still open, whatever its standard streams are. */
@@ -48,10 +48,10 @@ export function hasControllingTerminal(): boolean {
 
 /**
  * In `zcat FILE | cairn import -` and `cairn import <(zcat FILE)`, SIGHUP ends `zcat`, and the part that has arrived
- * would pass for the whole input.
+ * would pass for the whole input. That does not happen if the shell of the pipeline runs under `nohup`.
  */
 function losesInputWithTerminal(): boolean {
-  return hasControllingTerminal() && [0, ...process.argv].some(isPipe);
+  return hasControllingTerminal() && [0, ...process.argv].some(isPipe) && !parentIgnoresHangup();
 }
 
 /** Node.js connects to its child processes with sockets. */
@@ -61,5 +61,23 @@ function isPipe(file: number | string): boolean {
     return stats.isFIFO() || stats.isSocket();
   } catch {
     return false;
+  }
+}
+
+/** SIGHUP is the lowest bit of this mask. */
+function parentIgnoresHangup(): boolean {
+  return /^SigIgn:.*[13579bdf]$/m.test(readProc(`${process.ppid}/status`));
+}
+
+/** `nohup` replaces a terminal on standard input by a descriptor that is open only for writing. */
+function hasInputOfNohup(): boolean {
+  return /^flags:.*1$/m.test(readProc('self/fdinfo/0'));
+}
+
+function readProc(name: string): string {
+  try {
+    return readFileSync(`/proc/${name}`, 'latin1');
+  } catch {
+    return '';
   }
 }

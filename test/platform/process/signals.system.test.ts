@@ -106,10 +106,14 @@ test('a node under nohup outlives its terminal, even if its input is a pipe', as
   assert.match(log(), /exit 0/);
 });
 
-test('a node ends with SIGHUP if a script in a terminal reads its output', async (t) => {
+test('a node ends with SIGHUP if a script in a terminal reads its output, but not under nohup', async (t) => {
   if (obstacle !== false) return t.skip(obstacle);
   const ending = await hangUp(t, `{ ${serve(t)} </dev/null; echo "node $?"; } 2>&1 | cat`, /"ready"/);
   await until('the node has ended', () => ending.log().includes('node 129'));
+  const { pid, log } = await hangUp(t, `{ nohup ${serve(t)}; echo "node $?"; } 2>&1 | cat`, /"ready"/);
+  process.kill(pid, 'SIGTERM');
+  await until('the node has ended', () => /node \d+\n/.test(log()));
+  assert.match(log(), /node 0\n/);
 });
 
 test('an import under nohup ends with SIGHUP if its file is a pipe that the terminal cuts off', async (t) => {
@@ -126,6 +130,10 @@ test('a command ends with SIGHUP if its input is a pipeline that the terminal cu
   const watch = cairn(`watch --initial --endpoints ${await endpointWithKey(t)}`);
   const ending = await hangUp(t, `true | ${watch}`, /greeting/);
   await until('the command has ended', () => ending.log().includes('exit 129'));
+  const { pid, log } = await hangUp(t, `trap '' HUP; true | ${watch}`, /greeting/);
+  process.kill(pid, 'SIGTERM');
+  await until('the command has ended', () => /exit \d+/.test(log()));
+  assert.match(log(), /exit 0/, 'a shell that ignores SIGHUP keeps its pipeline');
 });
 
 async function endpointWithKey(t: TestContext): Promise<string> {
