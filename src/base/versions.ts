@@ -62,8 +62,8 @@ export function belowLowestReason(subject: string, version: number): string | nu
   if (version >= LOWEST_VERSION) return null;
   return (
     `${subject} is at cluster version ${version}, but this release needs version ${LOWEST_VERSION} or later. ` +
-    'To raise the version without downtime, start every node with a release from 0.9.0 to 0.11.0, ' +
-    'and run `cairn cluster upgrade`. Or stop all nodes, copy their data directories, ' +
+    'To raise the version without downtime, run `cairn cluster upgrade` while all nodes of its cluster run a release ' +
+    'from 0.9.0 to 0.11.0. Or stop all those nodes, copy their data directories, ' +
     'and start them with this release and --upgrade-data (CAIRN_UPGRADE_DATA=true). ' +
     'Afterwards no release before 0.9.0 opens the data. See docs/operate/upgrade.md'
   );

@@ -14,12 +14,12 @@ export function identityOf(nodes: Nodes, name: string): NodeIdentity {
   return JSON.parse(json!) as NodeIdentity;
 }
 
-/** Without the flag, the stopped node must exit, name both ways up, and change nothing. */
+/** Without the flag, the stopped node must exit, name the ways up, and change nothing. */
 export async function checkNeedsUpgrade(nodes: Nodes, name: string): Promise<void> {
   const before = listing(nodes.directory(name));
   const { code, out, err } = await nodes.failToStart(TODAY, name);
   assert.notEqual(code, 0);
-  assert.match(out + err, /cairn cluster upgrade/);
+  assert.match(out + err, /cairn cluster upgrade|comes from release 0\.1\.0|unfinished upgrade/);
   assert.match(out + err, /--upgrade-data/);
   assert.deepEqual(listing(nodes.directory(name)), before);
 }

@@ -16,9 +16,24 @@ import { writeIdentity, type NodeIdentity } from '../../replication/cluster/memb
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import type { UpgradeOptions } from './format-1/prepare.js';
 
-function outdatedReason(dataDir: string, { clusterId, clusterVersion = UNNAMED_VERSION }: NodeIdentity): string | null {
+/** Why the directory needs `--upgrade-data`, with the remedy. Null if it does not. */
+export function outdatedReason(dataDir: string, identity: NodeIdentity): string | null {
+  const { clusterId, format, clusterVersion = UNNAMED_VERSION } = identity;
   // A directory that has joined no cluster has no data, and takes the version of the cluster that it joins.
-  return clusterId === '' ? null : belowLowestReason(dataDir, clusterVersion);
+  if (clusterId === '' || clusterVersion >= LOWEST_VERSION) return null;
+  if (format >= LOWEST_VERSION) {
+    return (
+      `${dataDir} has an unfinished upgrade from cluster version ${clusterVersion}. To finish it, stop the nodes that ` +
+      'still run the old version, and start them and this node with --upgrade-data. If they must keep serving, ' +
+      'start this node with 0.11.0 instead. See docs/operate/upgrade.md'
+    );
+  }
+  if (!isOfFormat1(identity)) return belowLowestReason(dataDir, clusterVersion);
+  // No later release works beside 0.1.0, so there is no way without downtime.
+  return (
+    `${dataDir} comes from release 0.1.0. Stop all nodes, copy their data directories, and start them with ` +
+    '--upgrade-data (CAIRN_UPGRADE_DATA=true), which cannot be undone. See docs/operate/upgrade.md'
+  );
 }
 
 /** Throws `configuration` if the directory needs `--upgrade-data`, and the flag is not set. */

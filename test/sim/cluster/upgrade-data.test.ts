@@ -86,7 +86,7 @@ test('Rule raise-needs-the-flag: a node that has met no quorum keeps its version
   await world.run(world.cluster.sleep(5000));
   world.cluster.kill(host, 'exit');
   assert.deepEqual([storedIdentity(host).format, storedIdentity(host).clusterVersion], [LOWEST_VERSION, OLD]);
-  assert.throws(check, { code: 'configuration', message: BOTH_WAYS });
+  assert.throws(check, { code: 'configuration', message: /unfinished upgrade.*--upgrade-data/ });
 });
 
 test('--upgrade-data changes nothing at the lowest version or later', async (t) => {

@@ -11,6 +11,8 @@ import { isOutOfSpace } from '../../../ports/disk.js';
 import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
 import { storedIdentity } from '../../../server/config/earlier-reading.js';
 import { HTTP_SERVERS, type HttpServerName } from '../../../server/config/options.js';
+import { isOfFormat1 } from '../../../server/node/format-1/upgrade.js';
+import { outdatedReason } from '../../../server/node/upgrade-data.js';
 import { descriptorLimit } from '../../../platform/disk/descriptor-reserve.js';
 import { chooseServer } from '../../../platform/http/choose-server.js';
 import { glibcVersion } from '../../../platform/http/uws-library.js';
@@ -215,8 +217,11 @@ function disk(dataDir: string, syncs: number): Finding[] {
 }
 
 function dataFormat(dataDir: string): Finding[] {
-  const detail = format1Warning(dataDir);
-  return detail === null ? [] : [{ check: 'data format', status: 'warn', detail }];
+  const identity = storedIdentity(dataDir);
+  const reason = identity && outdatedReason(dataDir, identity);
+  if (identity === null || reason === null) return [];
+  const detail = isOfFormat1(identity) ? `${reason}. ${conversionSpace(dataDir)}` : reason;
+  return [{ check: 'data format', status: 'fail', detail }];
 }
 
 function syncLatency(system: NodeSyncDisk, probe: string, syncs: number): Finding {
@@ -270,15 +275,10 @@ function portFinding(host: string, port: number): Promise<Finding> {
   });
 }
 
-/** What the next start does to a data directory of format 1. Null for any other directory. */
-export function format1Warning(dataDir: string): string | null {
-  if ((storedIdentity(dataDir)?.format ?? 2) >= 2) return null;
+function conversionSpace(dataDir: string): string {
   const dataBytes = bytesOf(path.join(dataDir, 'tables'), '.sst') + bytesOf(path.join(dataDir, 'log'), '.log');
   const [needed, free] = [Math.ceil(dataBytes / MIB), Math.floor(diskSpaceSync(dataDir).freeBytes / MIB)];
-  return (
-    '1: the next start upgrades the format irreversibly, ' +
-    `and needs about ${needed} MiB of disk space (more if keys have a TTL); ${free} MiB are free`
-  );
+  return `The conversion needs about ${needed} MiB of disk space (more if keys have a TTL); ${free} MiB are free`;
 }
 
 function bytesOf(directory: string, extension: string): number {

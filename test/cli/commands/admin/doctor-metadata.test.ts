@@ -23,7 +23,7 @@ test('doctor fails on a damaged or missing metadata file, and needs no encryptio
   assert.equal(await doctor(), '0 no finding');
   const keys = new ManifestKeys(directoryKeys(testKey(1)), new NodeRandom());
   await (await Manifest.open(disk, dataDir, keys)).manifest.close();
-  replaceCheckedJson(disk.blocking, join(dataDir, 'identity.json'), { format: 2, logId: '01' });
+  replaceCheckedJson(disk.blocking, join(dataDir, 'identity.json'), { format: 20, clusterVersion: 20, logId: '01' });
   assert.match(await doctor(), /^0 ok/);
 
   for (const [name, offset] of [

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { format1Warning } from '../../../../src/cli/commands/admin/doctor-command.js';
 import { encodeCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
 import { runCli } from '../../../cli/run-cli.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
@@ -15,10 +14,18 @@ function directoryWith(t: TestContext, fields: object): string {
   return dataDir;
 }
 
-test('the doctor warns of the conversion of a directory of format 1 only', (t) => {
-  const dataDir = directoryWith(t, { format: 1, bornOn: 'the ring' });
-  assert.match(format1Warning(dataDir) ?? '', /the next start upgrades the format irreversibly/);
-  assert.equal(format1Warning(directoryWith(t, { format: 2 })), null);
+test('the doctor fails for a directory that needs --upgrade-data, and names the ways that it has', async (t) => {
+  const doctor = (fields: object) => runCli(['doctor', '--data-dir', directoryWith(t, fields), '--ports', '0']);
+  for (const [fields, remedy] of [
+    [{ format: 1, bornOn: 'the ring' }, /comes from release 0\.1\.0\. Stop all nodes.*needs about \d+ MiB/],
+    [{ format: 17, clusterVersion: 17 }, /is at cluster version 17.*without downtime.*--upgrade-data/],
+    [{ format: 20, clusterVersion: 17 }, /unfinished upgrade from cluster version 17.*--upgrade-data.*0\.11\.0/],
+  ] as const) {
+    const { code, err } = await doctor(fields);
+    assert.equal(code, 1);
+    assert.match(err, remedy);
+  }
+  assert.doesNotMatch((await doctor({ format: 20, clusterVersion: 20 })).out, /data format/);
 });
 
 test('a directory from format 1 needs TLS or --insecure like any other, and the refusal changes nothing', async (t) => {
