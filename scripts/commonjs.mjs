@@ -66,6 +66,7 @@ export async function writeCommonJs(entries, folder) {
     // The code is broken into lines again, and the names have stayed, so stack traces remain readable.
     const [{ text }] = outputFiles;
     const { code } = await transform(text);
+    fs.mkdirSync(folder, { recursive: true });
     fs.writeFileSync(path.join(folder, `${name}.cjs`), `${code}${EXPORT_NAMES.exec(text)[0]}\n`);
     inputs.push(...Object.keys(metafile.inputs));
   }
