@@ -38,10 +38,11 @@ export function incrementedValue(
   const sum = node === null ? by : numberAt(path, text, node) + by;
   if (!Number.isSafeInteger(sum)) throw failed(path, `a sum with a magnitude below 2^53, found ${sum}`);
   if (path === '') return { value: digitsOf(sum), sum };
-  const addition: Addition =
-    node === null && createParents
-      ? creationOf(text, pointer, sum)
-      : { op: node === null ? 'add' : 'replace', path, value: sum };
+  const addition: Addition = node === null ? creationOf(text, pointer, sum) : { op: 'replace', path, value: sum };
+  if (addition.path !== path && !createParents) {
+    const parent = JSON.stringify(addition.path.slice(0, 200));
+    throw failed(path, `a value at ${parent}, found none; pass "createParents": true to create it`);
+  }
   try {
     return { value: new JsonPatch(Buffer.from(JSON.stringify([addition]))).apply(text.bytes, maxBytes), sum };
   } catch (error) {
