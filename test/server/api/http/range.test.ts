@@ -230,6 +230,24 @@ test('NDJSON streams all items and ends with their count', async (t) => {
   assert.equal((await limited.text()).trimEnd().split('\n').length, 4);
 });
 
+test('a range is a stream only if Accept names NDJSON, and does not prefer JSON', async (t) => {
+  const fixture = await startFixture(t);
+  for (const [accept, subtype] of [
+    ['*/*', 'json'],
+    ['application/x-ndjson;q=0', 'json'],
+    ['application/json, application/x-ndjson;q=0.1', 'json'],
+    ['application/x-ndjson; charset=utf-8; Q=0.5, application/*', 'json'],
+    ['application/x-ndjson;q=0.5, */*', 'json'],
+    ['application/x-ndjson;q=0.5', 'x-ndjson'],
+    ['application/json, Application/X-NDJSON', 'x-ndjson'],
+    ['*/*, application/json;q=0.2, application/x-ndjson;q=0.5', 'x-ndjson'],
+  ] as const) {
+    const response = await fixture.fetch('/api/v1/kv/range?prefix=', { headers: { Accept: accept } });
+    await response.text();
+    assert.equal(response.headers.get('content-type'), `application/${subtype}`, accept);
+  }
+});
+
 test('scans are closed after each page', async (t) => {
   const fixture = await startFixture(t);
   await filled(fixture, ['a', 'b', 'c']);

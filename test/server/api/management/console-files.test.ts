@@ -50,6 +50,7 @@ test('a file is sent as the browser accepts it', async (t) => {
     ['gzip, deflate, br, zstd', 'br', 'brotli main-1.js'],
     ['gzip, deflate', 'gzip', 'gzip main-1.js'],
     ['br;q=0, GZIP;q=0.5', 'gzip', 'gzip main-1.js'],
+    ['br;q=0.1, gzip', 'gzip', 'gzip main-1.js'],
     ['br; q=0.0, identity', undefined, 'plain main-1.js'],
     ['brotli, xgzip', undefined, 'plain main-1.js'],
     ['', undefined, 'plain main-1.js'],

@@ -49,7 +49,3 @@ export async function streamLines(
   }
   await stream.end(writer.view());
 }
-
-export function acceptsNdjson(accept: string): boolean {
-  return accept.split(',').some((type) => type.split(';')[0]!.trim().toLowerCase() === 'application/x-ndjson');
-}

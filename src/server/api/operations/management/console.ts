@@ -1,5 +1,6 @@
 import { CairnError } from '../../../../base/errors.js';
 import type { ConsoleFile, HttpRequest } from '../../../../ports/http.js';
+import { qualityOf } from '../../http/request/accept.js';
 import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
 import { inPath, problem } from '../openapi-parts.js';
 import { managementOperation } from './json-route.js';
@@ -74,24 +75,14 @@ function answerFile(
 }
 
 function write(target: AnswerTarget, { name, bytes, gzip, brotli }: ConsoleFile, accepted: string): void {
+  const brotliQuality = brotli === null ? 0 : (qualityOf(accepted, 'br') ?? 0);
+  const gzipQuality = gzip === null ? 0 : (qualityOf(accepted, 'gzip') ?? 0);
   const [encoding, body] =
-    brotli !== null && accepts(accepted, 'br')
-      ? ['br', brotli]
-      : gzip !== null && accepts(accepted, 'gzip')
-        ? ['gzip', gzip]
-        : ['', bytes];
+    gzipQuality > brotliQuality ? ['gzip', gzip!] : brotliQuality > 0 ? ['br', brotli!] : ['', bytes];
   const type = CONTENT_TYPES[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream';
   const caching = name === PAGE ? 'revalidated' : 'immutable';
   const headers = `${type}\r\nVary: Accept-Encoding${SECURITY_HEADERS}`;
   writeAnswer(target, 200, encoding === '' ? headers : `${headers}\r\nContent-Encoding: ${encoding}`, body, caching);
-}
-
-/** Whether `Accept-Encoding` names the encoding, and not with a quality of 0. */
-function accepts(header: string, encoding: string): boolean {
-  return header.split(',').some((part) => {
-    const [name = '', ...parameters] = part.split(';').map((each) => each.trim().toLowerCase());
-    return name === encoding && !parameters.some((each) => /^q=0(?:\.0*)?$/.test(each));
-  });
 }
 
 function notFound(name: string, hasConsole: boolean): CairnError {

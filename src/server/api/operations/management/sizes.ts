@@ -10,7 +10,7 @@ import { answerLater, type Exchange } from '../../http/exchange.js';
 import { allValues, integerParameter, type Query } from '../../http/request/query.js';
 import { commonHeaders, reportUnexpected } from '../../http/response/answer.js';
 import { BodyStream } from '../../http/response/body-stream.js';
-import { acceptsNdjson } from '../../http/response/line-stream.js';
+import { prefersNdjson } from '../../http/request/accept.js';
 import { asCairnError, problemObject } from '../../problem.js';
 import { array, boolean, integer, json, object, parameter, problem, revision, string } from '../openapi-parts.js';
 import { withQueryMemory } from '../query.js';
@@ -65,7 +65,7 @@ export const SIZES = managementOperation({
   },
   handle(target, request, query, calls) {
     const aggregate = aggregateOf(request, query);
-    const isStream = !target.headOnly && acceptsNdjson(request.getHeader('accept'));
+    const isStream = !target.headOnly && prefersNdjson(request.getHeader('accept'));
     target.details.prefix = aggregate.prefix;
     target.details.isLongByDesign = true;
     answerLater(target, async (exchange) => {
