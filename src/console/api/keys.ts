@@ -117,11 +117,10 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
   const ttl = ttlSeconds === null ? '' : `,"ttl":${ttlSeconds}`;
   const headers = { 'Content-Type': isJson ? 'application/json' : contentType, ...condition(ifRevision) };
   const body = typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value;
-  const revision = await write('PUT', keyPath(key), { headers, body }, retries);
+  const path = keyPath(key) + query({ ttl: isJson ? null : ttlSeconds });
+  const revision = await write('PUT', path, { headers, body }, retries);
   noteClusterTime(revision);
-  // A PUT of raw bytes can't carry a ttl.
-  if (isJson || ttlSeconds === null) return revision;
-  return setExpiry(key, ttlSeconds, revision, retries);
+  return revision;
 }
 
 export function deleteKey(key: string, ifRevision?: number, retries?: Retries): Promise<number> {
@@ -129,9 +128,9 @@ export function deleteKey(key: string, ifRevision?: number, retries?: Retries): 
 }
 
 /** `ttlSeconds` 0: the key never expires. */
-export function setExpiry(key: string, ttlSeconds: number, ifRevision?: number, retries?: Retries): Promise<number> {
-  const headers = { 'Content-Type': 'application/json-patch+json', ...condition(ifRevision) };
-  return write('PATCH', keyPath(key) + query({ ttl: ttlSeconds }), { headers, body: '[]' }, retries);
+export function setExpiry(key: string, ttlSeconds: number): Promise<number> {
+  const headers = { 'Content-Type': 'application/json-patch+json' };
+  return write('PATCH', keyPath(key) + query({ ttl: ttlSeconds }), { headers, body: '[]' });
 }
 
 /** Returns the revision of the write. */

@@ -88,14 +88,13 @@ export function deleteSnippets(key: string): Snippets {
 /** `contentType`: '' for JSON. */
 export function restoreSnippets(key: string, at: number, contentType: string, ttlSeconds: number | null): Snippets {
   const read = `curl -sSf ${authorization()}${shellWord(`${location.origin}${keyPath(key)}?raw=true&at=${at}`)}`;
-  const put = curl('PUT', keyPath(key));
+  const put = curl('PUT', keyPath(key) + query({ ttl: contentType === '' ? null : ttlSeconds }));
   const expiry = ttlSeconds === null ? '' : `, ttlSeconds: ${ttlSeconds}`;
   return {
     curl:
       contentType === ''
         ? `${bodyAround(read, ttlSeconds)} \\\n  | ${put} --data-binary @-`
-        : `${read} -o value \\\n  && ${put} -H ${shellWord(`Content-Type: ${contentType}`)} --data-binary @value` +
-          (ttlSeconds === null ? '' : ` \\\n  && ${expirySnippets(key, ttlSeconds).curl}`),
+        : `${read} -o value \\\n  && ${put} -H ${shellWord(`Content-Type: ${contentType}`)} --data-binary @value`,
     typescript: typescript(
       `const then = await cairn.getRaw(${literal(key)}, { at: ${at} });\nif (then !== null) await cairn.putRaw(${literal(key)}, then.bytes, { contentType: then.contentType${expiry} });`,
     ),

@@ -61,6 +61,7 @@ interface Checks extends Required<Demand> {
   readonly parameters: ReadonlySet<string>;
   /** The `If-*` headers that a write honours, and `idempotency-key`, in lower case. */
   readonly honouredHeaders: ReadonlySet<string>;
+  readonly retryRemedy: string | undefined;
 }
 
 const NO_ROUTE = { right: 'anybody' } as const;
@@ -137,6 +138,7 @@ export class Routes<Calls extends DataCalls> {
       isHeldEarly: route.requestBody === undefined && route.isNeverHeld !== true,
       parameters: new Set(namesIn('query')),
       honouredHeaders: new Set(headers.filter((name) => name.startsWith('if-') || name === 'idempotency-key')),
+      retryRemedy: route.retryRemedy,
     };
   }
 
@@ -251,7 +253,7 @@ function copyOf(route: Route<never>, request: HttpRequest): CopiedRequest {
 
 function checkWrite(checks: Checks, { context: { headers } }: AnswerTarget): void {
   headers.checkWrite(checks.takesBody);
-  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks.honouredHeaders);
+  if (headers.toHonour.length > 0) checkHonoured(headers.toHonour, checks);
 }
 
 /** A body that is ignored may hold a condition or a filter, without which the call does more than its caller meant. */
@@ -265,16 +267,16 @@ function queryOf(route: Route<never>, { parameters }: Checks, text = ''): Query 
   return parseUrlQuery(text, parameters, route.repeatable);
 }
 
-function checkHonoured(found: readonly string[], honoured: ReadonlySet<string>): void {
-  for (const name of found) {
-    if (!honoured.has(name)) {
-      const expected =
-        honoured.size === 0
-          ? 'no If-* header and no Idempotency-Key'
-          : `only ${[...honoured].map(headerName).join(', ')}`;
-      throw invalidRequest(`this call does not support the header ${headerName(name)}; it accepts ${expected}`);
-    }
+function checkHonoured(found: readonly string[], { honouredHeaders: honoured, retryRemedy }: Checks): void {
+  const name = found.find((each) => !honoured.has(each));
+  if (name === undefined) return;
+  const problem = `this call does not support the header ${headerName(name)}`;
+  if (name === 'idempotency-key' && retryRemedy !== undefined) {
+    throw invalidRequest(`${problem}; omit it, and to make a retry safe, ${retryRemedy}`);
   }
+  const expected =
+    honoured.size === 0 ? 'no If-* header and no Idempotency-Key' : `only ${[...honoured].map(headerName).join(', ')}`;
+  throw invalidRequest(`${problem}; it accepts ${expected}`);
 }
 
 /** OPTIONS, with the answer to a browser's preflight when its origin is allowed. */

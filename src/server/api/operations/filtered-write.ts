@@ -132,6 +132,7 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         description:
           `Runs a ${kind} on the next page of keys that match a filter. Each key changes atomically, ` +
           'but the request is not a transaction.',
+        retryRemedy: 'pass the revision of a dry run as "ifUnchangedSince"',
         requestBody: jsonBody(body),
         responses: {
           200: ok(

@@ -60,6 +60,8 @@ export interface Route<Calls> extends Demand {
   readonly passesQuery?: true;
   /** It accepts an `Idempotency-Key`, which has no effect. */
   readonly ignoresIdempotencyKey?: true;
+  /** What makes a retry safe instead, for the error that rejects an `Idempotency-Key`. */
+  readonly retryRemedy?: string;
   /** The query parameter that may come several times. */
   readonly repeatable?: string;
   /** The first route of another operation takes the requests whose query `applies`. */

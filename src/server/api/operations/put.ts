@@ -3,8 +3,7 @@ import { mediaTypeOf } from '../../../base/media-type.js';
 import { jsonProblem, OPEN_BRACE, SPACE, type JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { storedType } from '../../../encoding/codec/stored-type.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
-import { NEVER, type Put } from '../../../database/commands/command.js';
-import type { Condition } from '../../../database/commands/condition.js';
+import { NEVER, type Expiry, type Put } from '../../../database/commands/command.js';
 import { needsWrite } from '../../../database/commands/command-spec.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
 import { putOf } from '../../../database/commands/put.js';
@@ -17,6 +16,7 @@ import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
 import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import type { Query } from '../http/request/query.js';
 import { parseTtl } from '../http/request/ttl.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
@@ -29,6 +29,7 @@ import {
   json,
   object,
   ok,
+  parameter,
   PREFER,
   problem,
   rawBody,
@@ -66,7 +67,13 @@ export const PUT: Operation<'put'> = {
       right: 'keys',
       operationId: 'put',
       summary: 'Write a key',
-      parameters: [IF_MATCH, IF_NONE_MATCH, IDEMPOTENCY_KEY, PREFER],
+      parameters: [
+        parameter('ttl', 'seconds until the key expires, or a duration such as 10m; not with a `ttl` in the body', ttl),
+        IF_MATCH,
+        IF_NONE_MATCH,
+        IDEMPOTENCY_KEY,
+        PREFER,
+      ],
       requestBody: {
         required: true,
         content: {
@@ -92,7 +99,7 @@ export const PUT: Operation<'put'> = {
   }),
 };
 
-function handlePut(target: AnswerTarget, request: HttpRequest): void {
+function handlePut(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const exchange = new Exchange(target);
   const { headers, key, limits, partitionCount } = target.context;
   try {
@@ -105,6 +112,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
     const isJson = isJsonContentType(contentType);
     if (!isJson) checkRawContentType(contentType);
     const condition = writeCondition(target);
+    const expiry = expiryOf(query);
     const { maxValueBytes } = limits;
     exchange.checkBeforeContinue(needsWrite, early);
     readBody(
@@ -112,14 +120,20 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
       isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
       (body) => {
         const placed = exchange.placed(early, partitionCount);
-        if (isJson) putJson(exchange, placed, body, condition);
-        else putRaw(exchange, placed, { value: body, contentType, expiry: NEVER, condition });
+        if (isJson) putJson(exchange, placed, body, { expiry, condition });
+        else putRaw(exchange, placed, { value: body, contentType, expiry, condition });
       },
       !isJson,
     );
   } catch (error) {
     exchange.fail(error);
   }
+}
+
+/** As in the body, 0 is rejected: a caller that computes the remaining time does not mean "never" by it. */
+function expiryOf(query: Query): Expiry {
+  const text = query.get('ttl');
+  return text === undefined ? NEVER : { ttlSeconds: parseTtl(JSON.stringify(text)), expiresAtMs: 0 };
 }
 
 function putRaw(exchange: Exchange, key: Key, raw: Omit<Put, 'kind' | 'key'>): void {
@@ -133,7 +147,7 @@ function putRaw(exchange: Exchange, key: Key, raw: Omit<Put, 'kind' | 'key'>): v
   write(exchange, key, raw);
 }
 
-function putJson(exchange: Exchange, key: Key, body: Uint8Array, condition: Condition | null): void {
+function putJson(exchange: Exchange, key: Key, body: Uint8Array, given: Pick<Put, 'expiry' | 'condition'>): void {
   const { scanner, limits } = exchange.context;
   scanner.reset(body, 0, body.length);
   let valueStart = -1;
@@ -155,6 +169,7 @@ function putJson(exchange: Exchange, key: Key, body: Uint8Array, condition: Cond
         break;
       case 'ttl':
         if (ttlSeconds !== 0) throw repeated('ttl');
+        if (given.expiry !== NEVER) throw invalidRequest('both the URL and the body have a ttl; remove one of them');
         scanner.value();
         ttlSeconds = parseTtl(scanner.valueText());
         break;
@@ -166,8 +181,9 @@ function putJson(exchange: Exchange, key: Key, body: Uint8Array, condition: Cond
     throw invalidRequest(`${EXPECTED}, found no "value"`);
   }
   throwIf(valueProblem(valueEnd - valueStart, limits.maxValueBytes));
-  const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
-  write(exchange, key, { value: body.subarray(valueStart, valueEnd), contentType: '', expiry, condition });
+  const expiry = ttlSeconds === 0 ? given.expiry : { ttlSeconds, expiresAtMs: 0 };
+  const value = body.subarray(valueStart, valueEnd);
+  write(exchange, key, { value, contentType: '', expiry, condition: given.condition });
 }
 
 /** Names each member, as a spread would take 0.4 us. */

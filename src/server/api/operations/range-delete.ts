@@ -38,7 +38,7 @@ const rangeDeletion: ObjectSchema = {
       },
       dryRun: { ...boolean, description: 'count the keys without deleting them', default: false },
       cursor: {
-        ...string,
+        type: ['string', 'null'],
         description:
           'to continue with the remaining keys, the `cursor` of the previous response; ' +
           'the rest of the request must be unchanged',
@@ -66,9 +66,7 @@ interface DeletionRequest {
   readonly parameters: string;
 }
 
-/**
- * Deletes a range in steps. It takes no Idempotency-Key: `revision` makes a step safe to repeat.
- */
+/** Deletes a range in steps. */
 export const RANGE_DELETE: HttpOperation = {
   label: 'range_delete',
   traffic: 'write',
@@ -82,6 +80,7 @@ export const RANGE_DELETE: HttpOperation = {
       description:
         'Deletes the keys with a prefix, or in [startKey, endKey), that have not changed since a revision. ' +
         'One call deletes up to about 10,000 keys; continue with the cursor.',
+      retryRemedy: 'pass the revision of a dry run as "revision"',
       requestBody: jsonBody(rangeDeletion),
       responses: {
         200: ok(
@@ -146,7 +145,8 @@ function parseDeletion(members: JsonMembers): DeletionRequest {
   const isDry = members.has('dryRun') && members.flag('dryRun');
   const given = RANGE_MEMBERS.map((name) => (members.has(name) ? members.source(name) : null));
   const parameters = JSON.stringify([...given, revision]);
-  if (!members.has('cursor')) return { deletion: { startKey, endKey, upTo: revision, isDry }, parameters };
+  const isFirstStep = !members.has('cursor') || members.source('cursor') === 'null';
+  if (isFirstStep) return { deletion: { startKey, endKey, upTo: revision, isDry }, parameters };
   const position = decodeCursor(members.text('cursor'), parameters, { startKey, endKey });
   return {
     deletion: { startKey: keyAfter(position.lastKey), endKey, upTo: position.revision, isDry },

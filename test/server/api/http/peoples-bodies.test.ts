@@ -82,6 +82,7 @@ test('a ttl is seconds or a duration, wherever a request has one', async (t) => 
     api.fetch(path, { method, headers: { 'Content-Type': type }, body: JSON.stringify(body) });
   const writes: ((ttl: string) => Promise<Response>)[] = [
     (ttl) => send('PUT', KEY, { value: {}, ttl }),
+    (ttl) => send('PUT', `${KEY}?ttl=${ttl}`, { value: {} }),
     (ttl) => send('PATCH', `${KEY}?ttl=${ttl}`, {}, 'application/merge-patch+json'),
     (ttl) => send('POST', '/api/v1/kv/txn', { success: [{ op: 'put', key: 'k', value: {}, ttl }] }),
     (ttl) => send('POST', '/api/v1/kv/txn', { success: [{ op: 'touch', key: 'k', ttl }] }),
@@ -123,12 +124,41 @@ test('the 404 of /health names the health checks', async (t) => {
   assert.match(await (await api.fetch('/health')).text(), /\/readyz .* management port/);
 });
 
-test('a raw PUT with ?ttl= is told a remedy that works for raw bytes', async (t) => {
+test('one PUT stores raw bytes with the expiry of ?ttl=', async (t) => {
   const api = await startFixture(t);
   const put = { method: 'PUT', headers: { 'Content-Type': 'text/csv' }, body: 'a,b' };
-  const { detail } = await problemOf(await api.fetch(`${KEY}?ttl=60`, put));
-  const [, query, body, type] = /send PATCH \S+(\?\S+) with the body (\S+) as (\S+)/.exec(String(detail))!;
+  const { revision } = (await (await api.fetch(`${KEY}?ttl=10m`, put)).json()) as { revision: number };
+  const stored = await api.fetch(KEY);
+  const ttlMs = Date.parse(stored.headers.get('x-cairn-expires-at')!) - revisionToMs(revision);
+  assert.deepEqual([await stored.text(), Math.round(ttlMs / 1000)], ['a,b', 600]);
   await api.fetch(KEY, put);
-  await api.fetch(KEY + query!, { method: 'PATCH', headers: { 'Content-Type': type! }, body: body! });
-  assert.ok((await api.fetch(KEY)).headers.has('x-cairn-expires-at'));
+  assert.equal((await api.fetch(KEY)).headers.get('x-cairn-expires-at'), null);
+});
+
+test('a PUT with two ttls, or with a ?ttl= that is empty or not positive, writes nothing', async (t) => {
+  const api = await startFixture(t);
+  for (const [query, type, body, detail] of [
+    ['ttl=60', JSON_TYPE, '{"value":1,"ttl":60}', /both the URL and the body have a ttl; remove one/],
+    ['ttl=60&ttl=60', 'text/csv', 'a,b', /appears twice/],
+    ['ttl=', 'text/csv', 'a,b', /ttl: expected/],
+    ['ttl=0', 'text/csv', 'a,b', /ttl: expected/],
+    ['ttl=-1', 'text/csv', 'a,b', /ttl: expected/],
+  ] as const) {
+    const response = await api.fetch(`${KEY}?${query}`, { method: 'PUT', headers: { 'Content-Type': type }, body });
+    assert.match(String((await problemOf(response))['detail']), detail);
+  }
+  assert.equal((await api.fetch(KEY)).status, 404);
+});
+
+test('a call that runs in steps rejects an Idempotency-Key, and names what makes a retry safe', async (t) => {
+  const api = await startFixture(t);
+  const headers = { 'Content-Type': JSON_TYPE, 'Idempotency-Key': 'a' };
+  for (const [path, remedy] of [
+    ['query/patch', /omit it.*"ifUnchangedSince"/],
+    ['query/delete', /omit it.*"ifUnchangedSince"/],
+    ['kv/range/delete', /omit it.*"revision"/],
+  ] as const) {
+    const response = await api.fetch(`/api/v1/${path}`, { method: 'POST', headers, body: '{"prefix":"a"}' });
+    assert.match(String((await problemOf(response))['detail']), remedy);
+  }
 });

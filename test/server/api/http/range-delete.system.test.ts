@@ -206,3 +206,9 @@ test('a cursor is for the range that it was made for', async (t) => {
   }
   assert.equal(await count(fixture), 1);
 });
+
+test('a cursor of null begins a deletion', async (t) => {
+  const fixture = await startFixture(t, STOPPED);
+  await fill(fixture, 3);
+  assert.equal((await step(fixture, { prefix: 'k', cursor: null })).deleted, 3);
+});

@@ -3,7 +3,7 @@ import { invalidRequest } from '../../../../base/errors.js';
 import { timeToMs, type Revision } from '../../../../base/times.js';
 import type { ReadOptions } from '../../../../database/reads/scan.js';
 import { decodePercent } from './key.js';
-import { RAW_TTL_REMEDY, TTL_REMEDY } from './ttl.js';
+import { TTL_REMEDY } from './ttl.js';
 
 export type Query = ReadonlyMap<string, string>;
 export const EMPTY_QUERY: Query = new Map();
@@ -28,7 +28,7 @@ export function parseUrlQuery(text: string | undefined, known: ReadonlySet<strin
     const name = decode(equals === -1 ? part : part.slice(0, equals), 'a parameter name');
     if (!known.has(name)) {
       const expected = known.size === 0 ? 'no parameters' : `parameters ${[...known].join(', ')}`;
-      const remedy = name === 'ttl' ? `; ${TTL_REMEDY}. ${RAW_TTL_REMEDY}` : '';
+      const remedy = name === 'ttl' ? `; ${TTL_REMEDY}` : '';
       throw invalidRequest(`expected ${expected}; found "${name}"${remedy}`);
     }
     if (query.has(name) && name === repeatable) continue;

@@ -2,9 +2,7 @@ import { invalidRequest } from '../../../../base/errors.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../../base/times.js';
 
 export const TTL_REMEDY =
-  'to make a key expire, use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn with a "ttl" in the body';
-export const RAW_TTL_REMEDY =
-  'For raw bytes, PUT them first, then send PATCH /api/v1/kv/{key}?ttl=60 with the body {} as application/merge-patch+json';
+  'to make a key expire, use PUT /api/v1/kv/{key}?ttl=60, or POST /api/v1/kv/txn with a "ttl" in the operation';
 
 /**
  * The seconds in the JSON text of a duration: a number, or a string such as "10m". NaN for other
