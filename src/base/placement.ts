@@ -53,6 +53,13 @@ export function placementHash(key: Uint8Array, start: number, length: number, ke
   return keyHash;
 }
 
+/** The text between the key's first braces, or null if the key has no hash tag. */
+export function hashTagOf(key: Uint8Array): Uint8Array | null {
+  const open = key.indexOf(OPEN_BRACE);
+  const close = open < 0 ? -1 : key.indexOf(CLOSE_BRACE, open + 1);
+  return close <= open + 1 ? null : key.subarray(open + 1, close);
+}
+
 /**
  * The one partition that holds all keys in [startKey, endKey), or -1 when several may hold some.
  * There is one when all keys of the range begin with the same placement key in braces, for example

@@ -17,6 +17,14 @@ import { CairnError } from './errors.js';
 const VERSIONS = {
   /** Releases 0.9.0 to 0.11.0. Data from lower versions still opens (server/node/upgrade-data.ts). */
   20: [],
+  21: [
+    /** The patch format `update`. An earlier leader would reject it, or take it for a merge patch. */
+    'updates',
+    /** `append` in a transaction. An earlier leader would reject it as an unknown operation. */
+    'appends',
+    /** The comparison with a filter. An earlier leader would reject it as an unknown comparison. */
+    'filter-compares',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

@@ -134,6 +134,7 @@ function changesOf(command: Command | TxnOperation, answer: Answer): Change[] {
       return [{ key: textOf(command.key.bytes), revision, payload: textOf(command.value) }];
     case 'patch':
     case 'increment':
+    case 'append':
       return [{ key: textOf(command.key.bytes), revision }];
     case 'delete':
       return answer.deleted === true ? [{ key: textOf(command.key.bytes), revision, payload: null }] : [];

@@ -2,6 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
+import type { PatchFormat } from '../../encoding/json/update-syntax.js';
 import type { Condition } from './condition.js';
 import type { Key } from './key.js';
 import type { ReadRange } from './state.js';
@@ -38,8 +39,10 @@ export interface Delete extends Idempotent {
 export interface Patch extends Idempotent {
   readonly kind: 'patch';
   readonly key: Key;
-  /** RFC 7396, which creates an absent key, or RFC 6902. */
-  readonly format: 'merge' | 'json';
+  /** RFC 7396, which creates an absent key, RFC 6902, or MongoDB's update operators. */
+  readonly format: PatchFormat;
+  /** The update creates an absent key. */
+  readonly upsert?: boolean;
   readonly patch: Uint8Array;
   /** Null leaves the expiry of the key as it is. */
   readonly expiry: Expiry | null;
@@ -101,7 +104,7 @@ export interface EtcdCommand extends Idempotent {
   readonly write: EtcdWrite;
 }
 
-export type TxnOperation = ((Put | Delete | Patch) & { readonly condition: null }) | Get | Increment;
+export type TxnOperation = ((Put | Delete | Patch) & { readonly condition: null }) | Get | Increment | Append;
 
 /** Reads a key within a transaction. */
 export interface Get {
@@ -123,12 +126,28 @@ export interface Increment {
   readonly ttlSeconds?: number;
 }
 
+/** Adds 1 to a counter, and puts a value under a prefix and the new number. */
+export interface Append {
+  readonly kind: 'append';
+  /** The counter. */
+  readonly key: Key;
+  /** Its key is the prefix. */
+  readonly put: Put;
+}
+
 /** The operators, in the order of their numbers in proto/client.proto. */
 export const OPERATORS = ['=', '!=', '<', '<=', '>', '>='] as const;
 
 export type CompareOperator = (typeof OPERATORS)[number];
 
-export type Compare = KeyCompare | RangeCompare;
+export type Compare = KeyCompare | FilterCompare | RangeCompare;
+
+export interface FilterCompare {
+  readonly target: 'filter';
+  readonly key: Key;
+  /** JSON text. */
+  readonly filter: string;
+}
 
 /** Holds if no key in the range was added, changed or deleted, or has expired, after the revision `since`. */
 export interface RangeCompare extends ReadRange {
@@ -235,7 +254,7 @@ export interface Answer extends EtcdResult {
   readonly failedCompare?: number;
   /**
    * The version that a get or an increment in a transaction found, or null if the key is absent.
-   * After an increment its value is the new number alone.
+   * After an increment or an append, its value is the new number alone.
    */
   readonly found?: StoredVersion | null;
 }

@@ -10,11 +10,13 @@ import { parsePointer, shortened } from '../../encoding/json/pointer.js';
 import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
 import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
 import { copyValue, type FoundContent } from './content.js';
+import { FILTER_COMPARE } from './filter-compare.js';
 import { copyKey } from './key.js';
 import { RANGE_COMPARE } from './range-compare.js';
 import { keyProblem, pathProblem } from './write-limits.js';
 
 export function compareSpecOf({ target }: Compare): OperationSpec<Compare, CompareFields> {
+  if (target === 'filter') return FILTER_COMPARE;
   return target === 'range' ? RANGE_COMPARE : KEY_COMPARE;
 }
 

@@ -11,6 +11,8 @@ import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
 import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
+import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
+import { Update } from '../../encoding/json/update/update.js';
 import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';
 import type { Expiry, Patch } from './command.js';
 import { payloadOf, type State, type Version } from './state.js';
@@ -88,28 +90,31 @@ function endOfTtl(ttlMs: number, revision: Revision, { clockLag, clockSteps }: E
  * Applies a patch to a key's content, which is null for an absent key. An empty patch with an expiry changes only the
  * expiry. The caller must check the write's condition.
  *
- * `onWork` receives the size of the new value plus the bytes that a JSON patch has read. Throws `key_not_found`,
+ * `onWork` receives the size of the new value plus the bytes that the patch has read. Throws `key_not_found`,
  * `patch_failed`, `too_large`, or the error of a malformed patch.
  */
 export function patchedContent(
-  { format, patch, expiry }: Patch,
+  { format, patch, upsert, expiry }: Patch,
   found: Content | null,
   maxBytes: number,
   onWork: (bytes: number) => void = () => undefined,
 ): Content {
-  const parsed = format === 'merge' ? new MergePatch(patch) : new JsonPatch(patch);
+  const parsed = parsePatch(format, patch);
   if (expiry !== null && parsed.isEmpty) {
     if (found !== null) return { ...found, expiry };
-    throw new CairnError('key_not_found', 'cannot set the expiry of a key that does not exist');
+    if (upsert !== true) throw new CairnError('key_not_found', 'cannot set the expiry of a key that does not exist');
+  }
+  if (found === null && parsed instanceof Update && upsert !== true) {
+    throw new CairnError('key_not_found', 'there is no value to update; with upsert, the update would create one');
   }
   const value = patchedValue(parsed, found, maxBytes);
-  onWork(value.length + (parsed instanceof JsonPatch ? parsed.readBytes : 0));
+  onWork(value.length + (parsed instanceof MergePatch ? 0 : parsed.readBytes));
   return { value, contentType: '', expiry, expiresAt: found?.expiresAt ?? 0 };
 }
 
-function patchedValue(patch: MergePatch | JsonPatch, found: Content | null, maxBytes: number): Uint8Array {
+function patchedValue(patch: ParsedPatch, found: Content | null, maxBytes: number): Uint8Array {
   if (found === null) {
-    if (patch instanceof MergePatch) return patch.apply(null, maxBytes);
+    if (!(patch instanceof JsonPatch)) return patch.apply(null, maxBytes);
     throw new CairnError('key_not_found', 'there is no value to patch; a merge patch would create one');
   }
   if (found.contentType === '') return patch.apply(found.value, maxBytes);

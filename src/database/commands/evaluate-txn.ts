@@ -1,7 +1,9 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { contains } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
+import { numberedRangeOf } from './append.js';
 import type { Outcome, Txn } from './command.js';
 import type { WriteLimits } from './write-limits.js';
 import { comparedRanges } from './range-compare.js';
@@ -23,6 +25,8 @@ export function evaluateTxn(
     const failedCompare = view.firstFailed(txn.compares);
     const succeeded = failedCompare === -1;
     const results = runAll(txn, succeeded, view);
+    // The keys of appends are known only now.
+    if (view.appendedKeys.some((key) => state.read(key) === NOT_HERE)) return 'needs-fetch';
     writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
     const answered = rows.count > 0 ? revision : state.revision;
     const answers = results.map((result) => answerOf(result, answered, state.clockSteps));
@@ -58,8 +62,11 @@ export function runAll(txn: Txn, succeeded: boolean, view: TxnView): OperationRe
   });
   const wrong = view.violation();
   if (wrong === null) return results;
+  const { bytes } = wrong.key;
   const last = txn[name].findLastIndex(
-    ({ key, kind }) => kind !== 'get' && compareBytes(key.bytes, wrong.key.bytes) === 0,
+    (each) =>
+      (each.kind !== 'get' && compareBytes(each.key.bytes, bytes) === 0) ||
+      (each.kind === 'append' && contains(numberedRangeOf(each), bytes)),
   );
   throw inList(wrong.error, name, last);
 }

@@ -1,5 +1,5 @@
-import { errorOrThrow } from '../../base/errors.js';
-import { wire, type RequestFields } from '../../encoding/codec/client-protocol.js';
+import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors.js';
+import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
 import type { Patch } from './command.js';
@@ -10,15 +10,20 @@ import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem, valueProblem } from './write-limits.js';
 
+/** In the order of their numbers in proto/client.proto. */
+export const PATCH_FORMATS: readonly Patch['format'][] = ['merge', 'json', 'update'];
+
 export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...ONE_KEY,
   ...REVISION_ANSWER,
+  feature: ({ format }) => (format === 'update' ? 'updates' : undefined),
   isLong: true,
   addsData: () => true,
   rights: needsReadAndWrite,
   bytes: ({ key, patch, condition }) => key.bytes.length + patch.length + (condition?.orFilter?.length ?? 0),
   own: (patch) => ({ ...patch, key: copyKey(patch.key), patch: copyValue(patch.patch) }),
-  validate: ({ key, patch }, limits) => keyProblem(key) ?? valueProblem(patch.length, limits.maxValueBytes, 'patch'),
+  validate: (patch, limits) =>
+    keyProblem(patch.key) ?? valueProblem(patch.patch.length, limits.maxValueBytes, 'patch') ?? upsertProblem(patch),
   readsValue: () => true,
 
   evaluate(patch, state, limits, revision, rows) {
@@ -41,24 +46,32 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
     }
   },
 
-  encode: ({ key, patch, format, expiry, condition }) => ({
+  encode: ({ key, patch, format, upsert, expiry, condition }) => ({
     patch: {
       key: key.bytes,
       patch,
-      format: format === 'merge' ? wire.PatchFormat.MERGE : wire.PatchFormat.JSON,
+      format: PATCH_FORMATS.indexOf(format),
+      // An unset flag is left out, so that every release computes the same fingerprint of the request.
+      ...(upsert === true && { upsert }),
       ttlSeconds: expiry?.ttlSeconds ?? null,
       condition: conditionFields(condition),
     },
   }),
 };
 
+function upsertProblem({ format, upsert }: Patch): CairnError | null {
+  if (upsert !== true || format === 'update') return null;
+  return invalidRequest('upsert needs an update, such as {"$set":{"a":1}}. A merge patch always creates its key');
+}
+
 /** Decodes a patch. The caller has hashed its `key`. */
 export function patchOf(key: Key, fields: NonNullable<RequestFields['patch']>): Patch {
-  const { patch, format, ttlSeconds, condition } = fields;
+  const { patch, format, upsert, ttlSeconds, condition } = fields;
   return {
     kind: 'patch',
     key,
-    format: format === wire.PatchFormat.JSON ? 'json' : 'merge',
+    format: PATCH_FORMATS[format ?? 0] ?? 'merge',
+    upsert: upsert === true,
     patch: patch ?? new Uint8Array(0),
     expiry: typeof ttlSeconds === 'number' ? { ttlSeconds, expiresAtMs: 0 } : null,
     condition: conditionOf(condition),

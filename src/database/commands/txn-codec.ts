@@ -42,7 +42,7 @@ function keyOf(bytes: Uint8Array | null | undefined, partitionCount: number): Ke
 }
 
 function compareOf(fields: CompareFields, partitionCount: number, i: number): Compare {
-  const { operator: number, revision, exists, value, path, unchanged } = fields;
+  const { operator: number, revision, exists, value, path, unchanged, filter } = fields;
   const operator = OPERATORS[number ?? 0];
   if (operator === undefined) throw invalidRequest(`compare[${i}]: expected an operator from 0 to 5, found ${number}`);
   if (unchanged && operator === '=') {
@@ -52,16 +52,21 @@ function compareOf(fields: CompareFields, partitionCount: number, i: number): Co
   const key = keyOf(fields.key, partitionCount);
   if (typeof revision === 'number') return { target: 'revision', key, operator, revision };
   if (value) return { target: 'value', key, operator, value, path: path ?? '' };
+  if (typeof filter === 'string' && operator === '=') return { target: 'filter', key, filter };
   if (typeof exists === 'boolean' && operator === '=') return { target: 'exists', key, exists };
   throw invalidRequest(
-    `compare[${i}]: expected a revision, a value, or exists or unchanged with the operator EQUAL; found none of them`,
+    `compare[${i}]: expected a revision, a value, or exists, filter or unchanged with the operator EQUAL; found none of them`,
   );
 }
 
 function operationOf(fields: OperationFields, partitionCount: number, list: string, i: number): TxnOperation {
-  const { put, delete: deletion, get, patch, increment, expiringIncrement } = fields;
-  if (put?.condition || deletion?.condition || patch?.condition) {
+  const { put, delete: deletion, get, patch, increment, expiringIncrement, append } = fields;
+  if (put?.condition || append?.put?.condition || deletion?.condition || patch?.condition) {
     throw invalidRequest(`${list}[${i}]: an operation cannot have a condition; put the condition in compare`);
+  }
+  if (append?.put) {
+    const prefix = keyOf(append.put.key, partitionCount);
+    return { kind: 'append', key: keyOf(append.counter, partitionCount), put: putOf(prefix, append.put) };
   }
   const key = keyOf((put ?? deletion ?? patch ?? increment ?? expiringIncrement ?? get)?.key, partitionCount);
   // Without a condition, as checked above.
@@ -72,7 +77,7 @@ function operationOf(fields: OperationFields, partitionCount: number, list: stri
   if (expiringIncrement)
     return { ...incrementOf(key, expiringIncrement), ttlSeconds: expiringIncrement.ttlSeconds ?? 0 };
   if (get && !get.at && !get.consistency) return { kind: 'get', key };
-  const expected = 'expected a put, delete, patch, increment, or a get with a key and no options';
+  const expected = 'expected a put, delete, patch, increment, append, or a get with a key and no options';
   throw invalidRequest(`${list}[${i}]: ${expected}; found none of them`);
 }
 
@@ -106,7 +111,7 @@ export function txnAnswerOf(txn: Txn, { revision, succeeded, results, failedComp
 function resultOf({ kind }: TxnOperation, { revision, deleted, found }: ResultFields): Answer {
   const answer = { revision: revision ?? 0 };
   if (kind === 'delete') return { ...answer, deleted: deleted ?? false };
-  return kind === 'get' || kind === 'increment' ? { ...answer, found: found ? storedVersionOf(found) : null } : answer;
+  return kind === 'put' || kind === 'patch' ? answer : { ...answer, found: found ? storedVersionOf(found) : null };
 }
 
 /** The value is a view of the message, unless `keep` copies it. */

@@ -1,3 +1,4 @@
+import { APPEND } from './append.js';
 import { needsRead, type OperationFields, type OperationSpec } from './command-spec.js';
 import type { TxnOperation, Get } from './command.js';
 import { DELETE_SPEC } from './delete.js';
@@ -16,7 +17,14 @@ const GET: OperationSpec<Get, OperationFields> = {
   encode: ({ key }) => ({ get: { key: key.bytes } }),
 };
 
-const OPERATIONS = { put: PUT_SPEC, delete: DELETE_SPEC, patch: PATCH_SPEC, get: GET, increment: INCREMENT };
+const OPERATIONS = {
+  put: PUT_SPEC,
+  delete: DELETE_SPEC,
+  patch: PATCH_SPEC,
+  get: GET,
+  increment: INCREMENT,
+  append: APPEND,
+};
 
 export function operationSpecOf({ kind }: TxnOperation): OperationSpec<TxnOperation, OperationFields> {
   return OPERATIONS[kind] as OperationSpec<TxnOperation, OperationFields>;

@@ -6,7 +6,8 @@ import type { Revision } from '../../base/times.js';
 import { digitsOf } from '../../encoding/json/increment.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
-import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
+import { isNever, type Answer, type Append, type Compare, type TxnOperation } from './command.js';
+import { keyIsTaken, nextNumber, numberedKey } from './append.js';
 import { holds } from './compare.js';
 import {
   contentOf,
@@ -19,9 +20,10 @@ import {
 } from './content.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
-import type { State } from './state.js';
+import { NOT_HERE, type State } from './state.js';
 import { BY_KEY_BYTES, type Key } from './key.js';
 import { Effort } from './effort.js';
+import { matchesFilter } from './filter-compare.js';
 import { incremented } from './increment.js';
 
 /** What a transaction leaves under a key. */
@@ -47,7 +49,8 @@ export interface Stored {
 
 function foundIn(state: State, key: Key): FoundContent | null {
   const version = state.read(key);
-  if (version === null) return null;
+  // Only the key of an append can be missing in memory. `evaluateTxn` then discards the evaluation.
+  if (version === null || version === NOT_HERE) return null;
   const content = contentOf(version);
   return foundOf(content, content.value, version.revision);
 }
@@ -68,6 +71,8 @@ export const WRITTEN: OperationResult = { kind: 'written' };
 export class TxnView {
   /** The earliest expiry among the values that were read. Until then the reads stay valid. */
   ends: Revision = LATEST;
+  /** The keys that appends have chosen. */
+  readonly appendedKeys: Key[] = [];
   readonly #stored: Stored;
   readonly #maxValueBytes: number;
   readonly #effort: Effort;
@@ -120,6 +125,7 @@ export class TxnView {
   }
 
   #holds(compare: Compare): boolean {
+    if (compare.target === 'filter') return matchesFilter(compare, this.peek(compare.key), this.#effort);
     if (compare.target !== 'range')
       return holds(compare, compare.target === 'value' ? this.#find(compare.key, 'compare') : this.peek(compare.key));
     const ends = this.#stored.ranges!.unchangedUntil(compare);
@@ -159,7 +165,23 @@ export class TxnView {
         this.#store(key, after);
         return { kind: 'found', found: foundOf(after, digitsOf(sum), 0) };
       }
+      case 'append':
+        return this.#append(operation);
     }
+  }
+
+  #append(append: Append): OperationResult {
+    const before = this.#find(append.key, 'patch');
+    const number = nextNumber(append, before);
+    const key = numberedKey(append, number);
+    this.appendedKeys.push(key);
+    if (this.peek(key) !== null) throw keyIsTaken(append, key);
+    const { expiry = null, expiresAt = 0 } = before ?? {};
+    const counter = { value: digitsOf(number), contentType: '', expiry, expiresAt };
+    this.#store(append.key, counter);
+    const { put } = append;
+    this.#store(key, { value: put.value, contentType: put.contentType, expiry: put.expiry, expiresAt: 0 });
+    return { kind: 'found', found: foundOf(counter, counter.value, 0) };
   }
 
   /** The value is checked when all operations have run. */

@@ -2,10 +2,12 @@
 
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { longListProblem } from '../../base/txn-lengths.js';
+import { appendsOf, hashTagProblem } from './append.js';
 import type { CommandSpec } from './command-spec.js';
-import type { Command, KeyCompare, Txn, TxnOperation } from './command.js';
+import type { Command, Txn, TxnOperation } from './command.js';
 import { compareSpecOf } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
+import { filterCountProblem, isFilterCompare } from './filter-compare.js';
 import { BY_KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { withSender } from './parts.js';
@@ -17,6 +19,11 @@ import { firstProblem } from './write-limits.js';
 const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN_SPEC: CommandSpec<Txn> = {
+  feature(txn) {
+    if (appendsOf(txn).length > 0) return 'appends';
+    if (txn.success.some(isUpdate) || txn.failure.some(isUpdate)) return 'updates';
+    return txn.compares.some(isFilterCompare) ? 'filter-compares' : undefined;
+  },
   isLong: true,
   addsData: ({ success, failure }) => [...success, ...failure].some(({ kind }) => kind !== 'delete' && kind !== 'get'),
   keys: keysOf,
@@ -61,7 +68,7 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
   validate(txn, limits) {
     const { compares, success, failure } = txn;
-    const problem = lengthProblem(compares.length, success.length, failure.length);
+    const problem = lengthProblem(compares.length, success.length, failure.length) ?? filterCountProblem(compares);
     if (problem !== null) return problem;
     const bytes = TXN_SPEC.bytes(txn);
     if (bytes > MAX_TXN_BYTES) {
@@ -71,13 +78,14 @@ export const TXN_SPEC: CommandSpec<Txn> = {
     const compared =
       listProblem('compare', compares, (each) => compareSpecOf(each).validate(each, limits)) ??
       boundsProblem(comparedRanges(txn));
-    return compared ?? listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
+    const operations = listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
+    return compared ?? operations ?? hashTagProblem(txn);
   },
 
   readsValue({ compares, success, failure }, key) {
-    const isKey = (each: KeyCompare | TxnOperation): boolean => BY_KEY_BYTES.isSame(each.key.bytes, key.bytes);
+    const isKey = (each: { readonly key: Key }): boolean => BY_KEY_BYTES.isSame(each.key.bytes, key.bytes);
     const reads = (each: TxnOperation): boolean => operationSpecOf(each).readsValue(each, key) && isKey(each);
-    const isCompared = compares.some((each) => each.target === 'value' && isKey(each));
+    const isCompared = compares.some((each) => (each.target === 'value' || each.target === 'filter') && isKey(each));
     return isCompared || success.some(reads) || failure.some(reads);
   },
 
@@ -115,6 +123,10 @@ export function isWithin({ compares, success, failure }: Txn, partition: number)
 /** Whether the command is a transaction with keys outside of this partition. */
 export function isAcrossPartitions(command: Command, partition: number): boolean {
   return command.kind === 'txn' && !isWithin(command, partition);
+}
+
+function isUpdate(operation: TxnOperation): boolean {
+  return operation.kind === 'patch' && operation.format === 'update';
 }
 
 export function isGet({ kind }: TxnOperation): boolean {

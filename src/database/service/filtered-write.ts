@@ -14,9 +14,9 @@ import { createHash } from 'node:crypto';
 import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.js';
 import type { FilteredWriteStepJson } from '../../base/filtered-write-json.js';
 import type { Revision } from '../../base/times.js';
-import { JsonPatch } from '../../encoding/json/json-patch.js';
 import type { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
+import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
 import type { QueryRequest } from '../../encoding/json/query/request.js';
 import type { SessionCall } from '../commands/command.js';
 import { MAX_QUERY_PAGE_BYTES } from '../queries/best-items.js';
@@ -76,8 +76,8 @@ export class FilteredWriteStep {
   readonly #context: StepContext;
   readonly #request: FilteredWrite;
   readonly #mergePatch: MergePatch | null;
-  /** Only a dry run applies a JSON patch here. In a real run, the leader reports the failures. */
-  readonly #dryPatch: JsonPatch | null;
+  /** Only a dry run applies a JSON patch or an update here. In a real run, the leader reports the failures. */
+  readonly #dryPatch: ParsedPatch | null;
   readonly #writes: MatchWrites;
   /** The digests of the keys that an earlier step has left unfinished, and that this step has not begun. */
   readonly #unfinished: Set<string>;
@@ -88,7 +88,8 @@ export class FilteredWriteStep {
     this.#request = request;
     const { change, position, isDry, runId } = request;
     this.#mergePatch = change.kind === 'patch' && change.format === 'merge' ? new MergePatch(change.patch) : null;
-    this.#dryPatch = isDry && change.kind === 'patch' && change.format === 'json' ? new JsonPatch(change.patch) : null;
+    this.#dryPatch =
+      isDry && change.kind === 'patch' && change.format !== 'merge' ? parsePatch(change.format, change.patch) : null;
     const slotOf: SlotOf | null = runId === null ? session && slotsOfRequest(session) : slotsOfRun(runId);
     this.#writes = new MatchWrites(context, request, slotOf);
     this.#unfinished = new Set(position?.unfinished?.digests);
@@ -107,7 +108,7 @@ export class FilteredWriteStep {
     }
     const position = await this.#processPage((matches) => this.#writeAll(matches));
     const { change, unchangedSince, runId } = this.#request;
-    // A JSON patch may append to an array. With `unchangedSince` or `runId`, a retry spares the patched keys.
+    // A JSON patch or an update may append to an array. With `unchangedSince` or `runId`, a retry spares the patched keys.
     const isIdempotent = change.kind === 'delete' || change.format === 'merge' || (unchangedSince ?? runId) !== null;
     return this.#result(position, [], isIdempotent && !this.#writes.hasLostFilter);
   }

@@ -172,7 +172,7 @@ export class LeaderLocks implements LockTable {
     const { records } = this.#options;
     const own = this.#partitions[partition];
     const footprint = footprintOf(work);
-    const needsAll = footprint.ranges.length > 0 && !bugPlanted('txn-range-ignores-intents');
+    const needsAll = hasRanges(work) && !bugPlanted('txn-range-ignores-intents');
     const applied = needsAll ? records.of(partition).intents.values : records.withRanges(partition);
     const appended = [...((needsAll ? own?.appended.values : own?.withRanges) ?? [])];
     return [...applied, ...appended.filter(({ term }) => term === raft.term)].flatMap((intent) => {

@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
+import { appendsOf } from '../commands/append.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
@@ -41,6 +42,8 @@ export class CheckLatches {
     const isExclusive = workSpecOf(work).isLong;
     const wanted = new Map(held?.request.keys);
     for (const key of keys) wanted.set(keyName(key), isExclusive);
+    // Another append would change this append's key, and so waste its check.
+    if (work.kind === 'txn') for (const { key } of appendsOf(work)) wanted.set(keyName(key.bytes), true);
     if (held !== null && wanted.size === held.request.keys.size) return { request: held.request, acquired: null };
     this.release(held);
     return this.#latches.acquireFor(work, wanted, work.kind === 'step' ? work.maxWaitMs : this.#maxWaitMs);

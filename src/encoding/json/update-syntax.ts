@@ -19,8 +19,8 @@ const UPDATE_OPERATOR =
 const OPERATOR = {
   found: 'an update operator',
   remedy:
-    'Write {"status":"late"} to set a member, and use an increment to add to a number. ' +
-    'To change an array, or to write a member of this name, use a JSON patch',
+    'An update has its operators at the top, as in {"$inc":{"n":1}}. Send it as application/json, or in the format ' +
+    'UPDATE of the binary protocol. To write a member of this name, use a JSON patch',
 };
 const OPERATIONS = {
   where: '',
@@ -37,6 +37,14 @@ const DOLLAR = 0x24;
 const DOT = 0x2e;
 const OPEN_BRACKET = 0x5b;
 
+export type PatchFormat = 'merge' | 'json' | 'update';
+
+/** The format of a patch that names none. An object with an operator is an update, whatever its other members are. */
+export function patchFormatOf(text: JsonText, patch: number): PatchFormat {
+  if (text.isArray(patch)) return 'json';
+  return text.isObject(patch) && text.children(patch).some((name) => isOperator(text, name)) ? 'update' : 'merge';
+}
+
 /** Returns the first part of a merge patch that is written in another syntax, or null. */
 export function findUpdateSyntax(text: JsonText, patch = 0): UpdateSyntax | null {
   if (!text.isArray(patch)) return findOperator(text, patch);
@@ -51,17 +59,21 @@ function hasMember(text: JsonText, value: number, wanted: string): boolean {
   return text.isObject(value) && text.children(value).some((name) => text.isAscii(name, wanted));
 }
 
-/** The arrays within a patch are data, in MongoDB too. Every patch passes here, so only names with `$` are decoded. */
+/** The arrays within a patch are data, in MongoDB too. */
 function findOperator(text: JsonText, value: number): UpdateSyntax | null {
   if (!text.isObject(value)) return null;
   for (let name = value + 1; name < text.next(value); name = text.next(name + 1)) {
-    const mayBeOperator = text.bytes[text.start(name) + 1] === DOLLAR || text.hasEscapes(name);
-    // A null removes a stored member of that name.
-    const isOperator = mayBeOperator && !text.isNull(name + 1) && UPDATE_OPERATOR.test(text.string(name));
-    const mistake = isOperator ? { ...OPERATOR, where: '' } : findOperator(text, name + 1);
+    const mistake = isOperator(text, name) ? { ...OPERATOR, where: '' } : findOperator(text, name + 1);
     if (mistake !== null) return { ...mistake, where: pointerTo([text.string(name)]) + mistake.where };
   }
   return null;
+}
+
+/** Every patch passes here, so only names with `$` are decoded. */
+function isOperator(text: JsonText, name: number): boolean {
+  const mayBeOperator = text.bytes[text.start(name) + 1] === DOLLAR || text.hasEscapes(name);
+  // A null removes a stored member of that name.
+  return mayBeOperator && !text.isNull(name + 1) && UPDATE_OPERATOR.test(text.string(name));
 }
 
 /** A cheap test that spares most names their decoding. */

@@ -94,8 +94,8 @@ function mayHaveWritten(error: CairnError): boolean {
 
 /** The second list is for the `failure` branch of a transaction. The names of the request describe an etcd write. */
 function writtenKeysOf(command: Command): [WrittenKeys, WrittenKeys] {
-  const ofOperation = ({ kind, key }: Pick<TxnOperation, 'kind' | 'key'>): string | null =>
-    kind === 'get' ? null : clippedKey(key.bytes);
+  const ofOperation = (operation: TxnOperation | Extract<Command, { key: unknown }>): string | null =>
+    operation.kind === 'get' ? null : clippedKey((operation.kind === 'append' ? operation.put : operation).key.bytes);
   switch (command.kind) {
     case 'txn':
       return [command.success.map(ofOperation), command.failure.map(ofOperation)];

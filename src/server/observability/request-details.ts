@@ -123,6 +123,7 @@ export class RequestDetails {
     for (const [i, each] of operations.entries()) {
       if (each.kind === 'put') this.noteValue(first + i, each.value.length);
       else if (each.kind === 'patch') this.noteValue(first + i, each.patch.length);
+      else if (each.kind === 'append') this.noteValue(first + i, each.put.value.length);
     }
   }
 

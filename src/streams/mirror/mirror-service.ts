@@ -13,6 +13,7 @@ import { ownCommand, specOf } from '../../database/commands/command-table.js';
 import type { Command, Done } from '../../database/commands/command.js';
 import type { Key } from '../../database/commands/key.js';
 import { senderRefusal } from '../../database/commands/parts.js';
+import { appendsOf, numberedRangeOf } from '../../database/commands/append.js';
 import { comparedRanges } from '../../database/commands/range-compare.js';
 import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
@@ -259,7 +260,8 @@ export class MirrorService implements Service {
       );
     }
     const keys = specOf(command).keys(command);
-    const ranges = command.kind === 'txn' ? comparedRanges(command) : [];
+    const ranges =
+      command.kind === 'txn' ? [...comparedRanges(command), ...appendsOf(command).map(numberedRangeOf)] : [];
     const refusal =
       this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#rangeRefusal(ranges) ?? this.#noWatermarkRefusal();
     if (refusal === null) this.forwarding.write(command, done);

@@ -105,6 +105,7 @@ function compareOf(compare: Compare): TxnCompare | TxnRangeCompare {
   }
   const key = compare.key.bytes;
   if (compare.target === 'exists') return { key, exists: compare.exists };
+  if (compare.target === 'filter') throw new Error('send a comparison with a filter over HTTP');
   const { operator: op } = compare;
   if (compare.target === 'revision') return { key, op, revision: compare.revision };
   return { key, op, path: compare.path, value: compare.value };
@@ -126,6 +127,8 @@ function operationOf(operation: Operation): TxnOperation {
       const { patch: changes, expiry } = operation;
       return expiry === null ? { patch: key, changes } : { patch: key, changes, ttlSeconds: expiry.ttlSeconds };
     }
+    case 'append':
+      throw new Error('send an append over HTTP');
     case 'increment': {
       const { path, by, createParents = false, ttlSeconds } = operation;
       return { increment: key, path, by, createParents, ...(ttlSeconds !== undefined && { ttlSeconds }) };

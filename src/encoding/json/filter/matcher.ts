@@ -54,10 +54,20 @@ export class Matcher {
 
   /** The value must be valid JSON. If it matches, the reader has read it. Throws `query_too_slow`. */
   matches(bytes: Uint8Array, start: number, end: number): boolean {
-    if (this.#required?.mayBeIn(bytes, cachedViewOf(bytes), start, end) === false) return false;
-    const scale = end - start <= 1 << 20 ? 1 : (end - start) / (1 << 20);
+    this.resetLimits(end - start);
+    return this.matchesPart(bytes, start, end);
+  }
+
+  /** Grants the limits of one value of this size. */
+  resetLimits(valueBytes: number): void {
+    const scale = valueBytes <= 1 << 20 ? 1 : valueBytes / (1 << 20);
     this.#regexStepsLeft = scale * MAX_REGEX_STEPS;
     this.#comparisonsLeft = scale * MAX_COMPARISONS;
+  }
+
+  /** Works like `matches`, within what is left of the limits. */
+  matchesPart(bytes: Uint8Array, start: number, end: number): boolean {
+    if (this.#required?.mayBeIn(bytes, cachedViewOf(bytes), start, end) === false) return false;
     this.#reader.read(bytes, start, end);
     return this.#test();
   }

@@ -57,7 +57,13 @@ export function parseFilterText(text: string, isAccepted = false): FilterNode {
   return new FilterParser(new JsonText(bytes), isAccepted).filter(0, where);
 }
 
-class FilterParser {
+/** A condition for one element of an array: operators for its value, or a filter for the members of an object. */
+export interface ElementFilter {
+  readonly of: 'values' | 'objects';
+  readonly filter: FilterNode;
+}
+
+export class FilterParser {
   readonly #text: JsonText;
   readonly #isAccepted: boolean;
   #conditions = 0;
@@ -72,6 +78,12 @@ class FilterParser {
   filter(value: number, where: string): FilterNode {
     if (!this.#text.isObject(value)) throw this.#unexpected(value, where, 'a filter, such as {"status":"open"}');
     return allOf(this.#members(value, where).map((member) => this.#clause(member)));
+  }
+
+  element(value: number, where: string): ElementFilter {
+    if (this.#beginsWithOperator(value) && !['$and', '$or'].includes(this.#text.string(value + 1)))
+      return { of: 'values', filter: this.#operators(WHOLE_VALUE, value, where) };
+    return { of: 'objects', filter: this.filter(value, where) };
   }
 
   #clause(member: Member): FilterNode {
@@ -138,7 +150,7 @@ class FilterParser {
           throw this.#unexpected(value, where, 'operators, such as {"$gt":1} or {"$eq":"open"}');
         return not(this.#operators(path, value, where));
       case '$elemMatch':
-        return this.#elemMatch(path, value, where);
+        return { op: name, path, ...this.element(value, where) };
       default: {
         const remedy = REMEDIES.get(name) ?? otherRemedy(name, path);
         throw invalidQuery(where, `expected ${OPERATORS}, found ${shortened(name)}. ${remedy}`);
@@ -153,13 +165,6 @@ class FilterParser {
     this.#count(where, operands.length - 1);
     this.#countPath(path, where, operands.length - 1);
     return allOf(operands.map((operand) => ({ op: '$eq', path, operand })));
-  }
-
-  #elemMatch(path: Path, value: number, where: string): FilterNode {
-    const op = '$elemMatch';
-    if (this.#beginsWithOperator(value) && !['$and', '$or'].includes(this.#text.string(value + 1)))
-      return { op, path, of: 'values', filter: this.#operators(WHOLE_VALUE, value, where) };
-    return { op, path, of: 'objects', filter: this.filter(value, where) };
   }
 
   #size(value: number, where: string): number {

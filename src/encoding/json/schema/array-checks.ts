@@ -1,6 +1,5 @@
 import { nameKey } from '../../../base/chosen-names.js';
-import { canonicalNumber } from '../decimal.js';
-import type { JsonText } from '../json-text.js';
+import { canonicalText } from '../equal.js';
 import type { Check, CheckRun } from './check-run.js';
 import type { SchemaObject } from './schema-object.js';
 
@@ -81,25 +80,4 @@ function checkUnique(run: CheckRun, value: number): boolean {
     seen.add(canonical);
   }
   return fits;
-}
-
-/**
- * A text that two values share exactly when they are equal: numbers by value, strings by
- * characters, objects in any order of members.
- */
-function canonicalText(text: JsonText, value: number): string {
-  if (text.isArray(value)) {
-    const items: string[] = [];
-    for (let item = value + 1; item < text.next(value); item = text.next(item)) items.push(canonicalText(text, item));
-    return `[${items.join()}]`;
-  }
-  if (text.isObject(value)) {
-    const members: string[] = [];
-    for (let name = value + 1; name < text.next(value); name = text.next(name + 1)) {
-      members.push(`${canonicalText(text, name)}:${canonicalText(text, name + 1)}`);
-    }
-    return `{${members.sort((a, b) => (a < b ? -1 : 1)).join()}}`;
-  }
-  if (text.isNumber(value)) return canonicalNumber(text.source(value));
-  return text.isString(value) && text.hasEscapes(value) ? JSON.stringify(text.string(value)) : text.source(value);
 }

@@ -1,24 +1,28 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { mediaTypeOf } from '../../../base/media-type.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../base/times.js';
-import { wire } from '../../../encoding/codec/client-protocol.js';
+import { validateJson } from '../../../encoding/codec/json-scan.js';
 import type { Expiry, Patch } from '../../../database/commands/command.js';
 import { needsReadAndWrite } from '../../../database/commands/command-spec.js';
 import { hashKey } from '../../../database/commands/key.js';
-import { patchOf } from '../../../database/commands/patch.js';
+import { PATCH_FORMATS, patchOf } from '../../../database/commands/patch.js';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { conditionProblem, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { writeCondition } from '../http/request/conditions.js';
+import { isJsonContentType } from '../http/request/content-type.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
-import type { Query } from '../http/request/query.js';
+import { booleanParameter, type Query } from '../http/request/query.js';
+import { UNTYPED_PATCH, untypedPatchFormat } from '../http/request/txn-json.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
 import { throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
+  anyPatch,
+  boolean,
   durationSchema,
   IDEMPOTENCY_KEY,
   IF_MATCH,
@@ -30,6 +34,7 @@ import {
   PREFER,
   problem,
   REUSED,
+  UPSERT,
   WRITE_PROBLEMS,
   written,
 } from './openapi-parts.js';
@@ -38,7 +43,7 @@ import type { Operation } from './operation.js';
 const MERGE_PATCH = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';
 
-/** Changes a JSON value by a merge patch (RFC 7396) or a JSON patch (RFC 6902). */
+/** Changes a JSON value by a merge patch (RFC 7396), a JSON patch (RFC 6902) or an update. */
 export const PATCH: Operation<'patch'> = {
   label: 'patch',
   traffic: 'write',
@@ -49,7 +54,9 @@ export const PATCH: Operation<'patch'> = {
       right: 'keys',
       operationId: 'patch',
       summary: 'Patch a JSON value',
-      description: 'The Content-Type selects the kind of patch. A merge patch creates the key if it is absent.',
+      description:
+        'The Content-Type selects the kind of patch. With application/json, an array is a JSON patch, an object with ' +
+        'operators such as $inc is an update, and any other object is a merge patch. A merge patch creates the key if it is absent.',
       parameters: [
         parameter(
           'ttl',
@@ -60,6 +67,7 @@ export const PATCH: Operation<'patch'> = {
             maximum: 1e9,
           },
         ),
+        parameter('upsert', UPSERT, boolean),
         IF_MATCH,
         IF_NONE_MATCH,
         IDEMPOTENCY_KEY,
@@ -68,11 +76,17 @@ export const PATCH: Operation<'patch'> = {
       requestBody: {
         required: true,
         // RFC 7396 allows any JSON. Describing only objects keeps generated clients from sending a JSON patch as one.
-        content: { [MERGE_PATCH]: { schema: mergePatch }, [JSON_PATCH]: { schema: jsonPatch } },
+        content: {
+          [MERGE_PATCH]: { schema: mergePatch },
+          [JSON_PATCH]: { schema: jsonPatch },
+          'application/json': { schema: anyPatch },
+        },
       },
       responses: {
         200: ok('the patch is applied', written),
-        404: problem('key_not_found: a JSON patch, or an empty patch with a ttl, requires an existing key'),
+        404: problem(
+          'key_not_found: a JSON patch, an update without upsert, or an empty patch with a ttl, requires an existing key',
+        ),
         415: problem('unsupported_media_type'),
         422: problem(
           'patch_failed: the patch cannot be applied at `path`; schema_violation: ' +
@@ -100,13 +114,15 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     const early = key.hashed(partitionCount);
     exchange.partition = early.partition;
     exchange.details.key = early.bytes;
-    const format = formatOf(headers.contentType);
+    const typed = formatOf(headers.contentType);
+    const upsert = booleanParameter(query, 'upsert');
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     exchange.checkBeforeContinue(needsReadAndWrite, early);
     readBody(exchange, limits.maxValueBytes, (patch) => {
+      const format = typed ?? formatOfBody(patch);
       const hashed = exchange.placed(early, partitionCount);
-      exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
+      exchange.write({ kind: 'patch', key: hashed, format, patch, upsert, expiry, condition }, (outcome) =>
         answerWritten(exchange, hashed, outcome),
       );
     });
@@ -115,12 +131,21 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
   }
 }
 
-function formatOf(contentType: string): Patch['format'] {
+/** Null for plain JSON, whose content decides. */
+function formatOf(contentType: string): Patch['format'] | null {
   const type = mediaTypeOf(contentType);
   if (type === MERGE_PATCH) return 'merge';
   if (type === JSON_PATCH) return 'json';
-  const expected = `expected ${MERGE_PATCH} or ${JSON_PATCH}`;
+  if (isJsonContentType(contentType)) return null;
+  const expected = `expected application/json, ${MERGE_PATCH} or ${JSON_PATCH}`;
   throw new CairnError('unsupported_media_type', `Content-Type: ${expected}, found ${JSON.stringify(contentType)}`);
+}
+
+function formatOfBody(patch: Uint8Array): Patch['format'] {
+  validateJson(patch, 0, patch.length);
+  const format = untypedPatchFormat(patch);
+  if (format === null) throw invalidRequest(`the body: expected ${UNTYPED_PATCH}`);
+  return format;
 }
 
 /** `?ttl=`. Null when it is missing: the key keeps its expiry. 0: the key never expires. */
@@ -137,8 +162,10 @@ function expiryParameter(query: Query): Expiry | null {
 
 export function patchProblem(fields: FieldsOf<'patch'>, { limits }: CommandChecks): CairnError | null {
   const { key, patch, format, condition, ttlSeconds } = fields;
-  if ((format ?? 0) > wire.PatchFormat.JSON) {
-    return invalidRequest(`unknown patch format ${format}; use 0 for a merge patch or 1 for a JSON patch`);
+  if (PATCH_FORMATS[format ?? 0] === undefined) {
+    return invalidRequest(
+      `unknown patch format ${format}; use 0 for a merge patch, 1 for a JSON patch or 2 for an update`,
+    );
   }
   return (
     keyLengthProblem(key?.length ?? 0) ??

@@ -1,8 +1,10 @@
+import { appendedKey } from '../../../base/appended-key.js';
+import { decodeText } from '../../../base/decode-text.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
 import { viewOf } from '../../../encoding/codec/versions.js';
-import type { Answer, Outcome, Txn } from '../../../database/commands/command.js';
+import type { Answer, Append, Outcome, Txn } from '../../../database/commands/command.js';
 import { inList } from '../../../database/commands/evaluate-txn.js';
 import { txnOf } from '../../../database/commands/txn-codec.js';
 import { isGet, isReadOnly, isWithin, lengthProblem, TXN_SPEC } from '../../../database/commands/txn.js';
@@ -26,6 +28,7 @@ import {
   revision,
   string,
   ttl,
+  UPSERT,
   WRITE_PROBLEMS,
   type Schema,
 } from './openapi-parts.js';
@@ -51,7 +54,17 @@ const txnOperations: Schema = {
       txnOperation('put', { value: {}, ttl }, ['ttl']),
       txnOperation('delete'),
       txnOperation('get'),
-      txnOperation('patch', { patch: anyPatch }),
+      txnOperation('patch', { patch: anyPatch, upsert: { ...boolean, description: UPSERT } }, ['upsert']),
+      object(
+        {
+          op: { const: 'append' },
+          prefix: { ...string, description: 'the value gets this prefix and the next number, padded to 16 digits' },
+          counter: { ...string, description: 'the key of the last number; all keys need the same hash tag' },
+          value: {},
+          ttl,
+        },
+        ['op', 'prefix', 'counter', 'value'],
+      ),
       txnOperation(
         'increment',
         {
@@ -86,6 +99,7 @@ const txnCompares: Schema = {
         revision: { ...integer, description: 'the expected revision, or 0 if the key must not exist' },
       }),
       object({ key: string, exists: boolean }),
+      object({ key: string, filter: { type: 'object', description: 'a missing or raw value matches no filter' } }),
       object({ prefix: string, unchangedSince }),
       object({
         startKey: string,
@@ -119,7 +133,16 @@ const txnBody: Schema = {
   ],
 };
 const txnResult = object(
-  { revision, deleted: boolean, value: {}, valueBase64: string, contentType: string, expiresAt: string },
+  {
+    revision,
+    deleted: boolean,
+    value: {},
+    valueBase64: string,
+    contentType: string,
+    expiresAt: string,
+    key: string,
+    number: integer,
+  },
   ['revision'],
 );
 
@@ -153,12 +176,13 @@ export const TXN: Operation<'txn'> = {
           ),
         ),
         404: problem(
-          'key_not_found: the transaction applies a JSON patch or a "touch" (a change of expiry) to a ' +
+          'key_not_found: the transaction applies a JSON patch, an update or a "touch" (a change of expiry) to a ' +
             'key that does not exist',
         ),
         410: problem('history_gone: `unchangedSince` is older than the history; read the range again'),
         422: problem(
-          'patch_failed: a patch cannot be applied at `path`, or a value to increment is not an integer; ' +
+          'patch_failed: a patch cannot be applied at `path`, a value to increment is not an integer, ' +
+            'or the key of an append exists; ' +
             `schema_violation: a value does not fit its schema; ${REUSED}`,
         ),
         ...WRITE_PROBLEMS,
@@ -171,7 +195,7 @@ export const TXN: Operation<'txn'> = {
           const txn = parseTxn(scanner, body, partitionCount);
           exchange.partition = onlyPartitionOf(txn);
           exchange.allowance?.charge(txn.compares.length + txn.success.length + txn.failure.length);
-          const send = (outcome: Outcome): void => answer(exchange, outcome);
+          const send = (outcome: Outcome): void => answer(exchange, txn, outcome);
           if (exchange.idempotencyKey !== '' || !isReadOnly(txn)) exchange.write(txn, send);
           else exchange.failOn(sendReadOnlyTxn(exchange, txn, (own, done) => exchange.write(own, done), send));
         }),
@@ -205,7 +229,7 @@ function onlyPartitionOf(txn: Txn): number {
   return isWithin(txn, partition) ? partition : -1;
 }
 
-function answer(exchange: Exchange, outcome: Outcome): void {
+function answer(exchange: Exchange, txn: Txn, outcome: Outcome): void {
   if (outcome instanceof CairnError) {
     exchange.fail(outcome);
     return;
@@ -218,10 +242,18 @@ function answer(exchange: Exchange, outcome: Outcome): void {
   for (const [i, result] of results!.entries()) {
     if (i > 0) writer.ascii(',');
     // Only a batch has errors among its results.
-    writeResult(writer, result as Answer);
+    const operation = (succeeded === true ? txn.success : txn.failure)[i]!;
+    if (operation.kind === 'append') writeAppended(writer, operation, result as Answer);
+    else writeResult(writer, result as Answer);
   }
   writer.ascii(failedCompare === undefined ? ']}' : `],"failedCompare":${failedCompare}}`);
   exchange.answerValues(`${context.jsonHead(partition)}${revision}"`, writer.view());
+}
+
+function writeAppended(writer: ByteWriter, { put }: Append, { revision, found }: Answer): void {
+  const number = Number(decodeText(found!.value, 'latin1'));
+  const key = JSON.stringify(decodeText(appendedKey(put.key.bytes, number), 'utf8'));
+  writer.utf8(`{"key":${key},"number":${number},"revision":${revision}}`);
 }
 
 function writeResult(writer: ByteWriter, { revision, deleted, found }: Answer): void {
@@ -256,7 +288,8 @@ function checkOperations(
   checks: CommandChecks,
 ): void {
   for (let i = 0; i < operations.length; i++) {
-    const { put, patch } = operations[i]!;
+    const { patch, append } = operations[i]!;
+    const put = operations[i]!.put ?? append?.put;
     const problem = put ? putProblem(put, checks) : patch ? patchProblem(patch, checks) : null;
     if (problem !== null) throw inList(problem, list, i);
   }

@@ -6,12 +6,11 @@ import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter
 import type { Path } from '../../../../encoding/json/filter/path.js';
 import { positionWarning, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
-import { JsonPatch } from '../../../../encoding/json/json-patch.js';
-import { MergePatch } from '../../../../encoding/json/merge-patch.js';
+import { parsePatch } from '../../../../encoding/json/parse-patch.js';
 import { pointerTo } from '../../../../encoding/json/pointer.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.js';
-import { findUpdateSyntax, PATH_REMEDY } from '../../../../encoding/json/update-syntax.js';
+import { findUpdateSyntax, patchFormatOf, PATH_REMEDY } from '../../../../encoding/json/update-syntax.js';
 import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { ALL_KEYS } from '../../../../base/key-ranges.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
@@ -37,7 +36,7 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = 
   // {"loc.0":{"$ne":5}} matches every array. A query fails only when it meets one, which may be after some writes.
   const ambiguity = positionWarning(pathsOfFilter(query.filter)) ?? wildcardWarning(optionalPaths(query.filter));
   if (ambiguity !== null) throw filter.refusal(ambiguity);
-  const change = kind === 'patch' ? parsePatch(members) : { kind };
+  const change = kind === 'patch' ? patchChangeOf(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
   const runId = parseRunId(members.get('runId'), { change, origin });
@@ -61,7 +60,7 @@ function parseRunId(member: Member | undefined, scope: RunScope): string | null 
   if (member === undefined) return null;
   if (isRunIdOf(member.string(), scope)) return member.string();
   throw member.wrong(
-    'a run id for the same text of a JSON patch and the same ttl, from this cluster and after its last promotion',
+    'a run id for the same text of a JSON patch or an update, and the same ttl, from this cluster and after its last promotion',
     'A run without its id patches keys again, unless the filter or "ifUnchangedSince" excludes them',
   );
 }
@@ -102,17 +101,18 @@ function isUnconditional(filter: FilterNode): boolean {
 }
 
 /** An invalid patch is rejected here, instead of failing for each key. */
-function parsePatch(members: RequestObject): FilteredWrite['change'] {
-  const expected = 'an object (a merge patch) or an array (a JSON patch)';
+function patchChangeOf(members: RequestObject): FilteredWrite['change'] {
+  const expected = 'an object (a merge patch or an update) or an array (a JSON patch)';
   const member = members.required('patch', `Give ${expected}`);
-  if (member.isObject) rejectUpdateSyntax(member);
-  else if (!member.text.isArray(member.value)) throw member.wrong(expected);
+  const format = patchFormatOf(member.text, member.value);
+  if (format === 'merge' && !member.isObject) throw member.wrong(expected);
+  if (format === 'merge') rejectUpdateSyntax(member);
   const patch = Buffer.from(sourceOf(member), 'utf8');
-  const { isEmpty } = member.isObject ? new MergePatch(patch) : new JsonPatch(patch);
+  const { isEmpty } = parsePatch(format, patch);
   const ttl = members.get('ttl');
   if (isEmpty && ttl === undefined) throw member.wrong('a patch that changes something, or a "ttl"');
   const expiry = ttl === undefined ? null : { ttlSeconds: ttlSecondsOf(sourceOf(ttl)), expiresAtMs: 0 };
-  return { kind: 'patch', format: member.isObject ? 'merge' : 'json', patch, expiry };
+  return { kind: 'patch', format, patch, expiry };
 }
 
 /** The matching values differ, so a dotted name is rejected even if it is no path into any of them. */

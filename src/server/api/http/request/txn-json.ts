@@ -1,12 +1,15 @@
-import { BACKSLASH, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/codec/json-scan.js';
+import { BACKSLASH } from '../../../../encoding/codec/json-scan.js';
 import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.js';
 import type { Revision } from '../../../../base/times.js';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
+import { JsonText } from '../../../../encoding/json/json-text.js';
+import { patchFormatOf, type PatchFormat } from '../../../../encoding/json/update-syntax.js';
 import {
   NEVER,
   type Compare,
   type CompareOperator,
   type Expiry,
+  type Put,
   type Txn,
   type TxnOperation,
 } from '../../../../database/commands/command.js';
@@ -124,6 +127,10 @@ function compareOf(members: Members): Compare {
     members.check('a compare', ['key', 'exists']);
     return { target: 'exists', key: members.key(), exists: members.flag('exists') };
   }
+  if (members.has('filter')) {
+    members.check('a compare', ['key', 'filter']);
+    return { target: 'filter', key: members.key(), filter: members.source('filter') };
+  }
   if (!members.has('key')) throw invalidRequest('the member "key" is missing');
   const target = members.oneOf('target', ['revision', 'value', 'exists', 'path']);
   const hasPath = target === 'path';
@@ -139,13 +146,14 @@ function compareOf(members: Members): Compare {
 }
 
 function operationOf(members: Members): TxnOperation {
-  const op = members.oneOf('op', ['put', 'delete', 'get', 'patch', 'increment', 'touch']);
+  const op = members.oneOf('op', ['put', 'delete', 'get', 'patch', 'increment', 'append', 'touch']);
   switch (op) {
-    case 'put': {
+    case 'put':
       members.check('a put', ['op', 'key', 'value'], ['ttl']);
-      const expiry = members.has('ttl') ? expiryOf(parseTtl(members.source('ttl'))) : NEVER;
-      return { kind: op, key: members.key(), value: members.json('value'), contentType: '', expiry, condition: null };
-    }
+      return putOfMembers(members, members.key());
+    case 'append':
+      members.check('an append', ['op', 'prefix', 'counter', 'value'], ['ttl']);
+      return { kind: op, key: members.key('counter'), put: putOfMembers(members, members.key('prefix')) };
     case 'delete':
       members.check('a delete', ['op', 'key']);
       return { kind: op, key: members.key(), condition: null };
@@ -153,14 +161,12 @@ function operationOf(members: Members): TxnOperation {
       members.check('a get', ['op', 'key']);
       return { kind: op, key: members.key() };
     case 'patch': {
-      members.check('a patch', ['op', 'key', 'patch']);
+      members.check('a patch', ['op', 'key', 'patch'], ['upsert']);
       const patch = members.json('patch');
-      const isList = patch[0] === OPEN_BRACKET;
-      if (!isList && patch[0] !== OPEN_BRACE) {
-        throw members.wrong('patch', 'an object (merge patch) or an array (JSON patch)');
-      }
-      const format = isList ? 'json' : 'merge';
-      return { kind: op, key: members.key(), format, patch, expiry: null, condition: null };
+      const format = untypedPatchFormat(patch);
+      if (format === null) throw members.wrong('patch', UNTYPED_PATCH);
+      const upsert = members.has('upsert') && members.flag('upsert');
+      return { kind: op, key: members.key(), format, patch, upsert, expiry: null, condition: null };
     }
     case 'increment': {
       members.check('an increment', ['op', 'key'], ['path', 'by', 'createParents', 'ttl']);
@@ -186,16 +192,28 @@ function operationOf(members: Members): TxnOperation {
   }
 }
 
+function putOfMembers(members: Members, key: Key): Put & { readonly condition: null } {
+  const expiry = members.has('ttl') ? expiryOf(parseTtl(members.source('ttl'))) : NEVER;
+  return { kind: 'put', key, value: members.json('value'), contentType: '', expiry, condition: null };
+}
+
+export const UNTYPED_PATCH = 'an object (merge patch or update) or an array (JSON patch)';
+
+/** The format of valid JSON that came without a media type of patches. Null if it is neither an object nor an array. */
+export function untypedPatchFormat(patch: Uint8Array): PatchFormat | null {
+  const text = new JsonText(patch, 1);
+  return text.isObject(0) || text.isArray(0) ? patchFormatOf(text, 0) : null;
+}
+
 function expiryOf(ttlSeconds: number): Expiry {
   return { ttlSeconds, expiresAtMs: 0 };
 }
 
 /** All names that some entry has. */
-const NAMES: ReadonlySet<string> = new Set(
-  'key target path op value revision exists ttl patch by createParents prefix startKey endKey unchangedSince'.split(
-    ' ',
-  ),
-);
+const NAMES: ReadonlySet<string> = new Set([
+  ...['key', 'target', 'path', 'op', 'value', 'revision', 'exists', 'filter', 'ttl', 'patch', 'upsert', 'by'],
+  ...['createParents', 'counter', 'prefix', 'startKey', 'endKey', 'unchangedSince'],
+]);
 
 /** The members of one entry. */
 class Members extends JsonMembers {
@@ -210,9 +228,9 @@ class Members extends JsonMembers {
     return rangeCompareOf(rangeOf(this), since, this.#partitionCount);
   }
 
-  key(): Key {
-    const text = this.text('key');
-    checkedKeyLength(text, 'the key');
+  key(name = 'key'): Key {
+    const text = this.text(name);
+    checkedKeyLength(text, `the ${name}`);
     return hashKey(keyBytes(text), this.#partitionCount);
   }
 }

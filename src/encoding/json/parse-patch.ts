@@ -1,0 +1,12 @@
+import { JsonPatch } from './json-patch.js';
+import { MergePatch } from './merge-patch.js';
+import type { PatchFormat } from './update-syntax.js';
+import { Update } from './update/update.js';
+
+export type ParsedPatch = MergePatch | JsonPatch | Update;
+
+/** Keeps a view of `patch`. Throws `invalid_json` or `invalid_request`. */
+export function parsePatch(format: PatchFormat, patch: Uint8Array): ParsedPatch {
+  if (format === 'update') return new Update(patch);
+  return format === 'merge' ? new MergePatch(patch) : new JsonPatch(patch);
+}

@@ -1,0 +1,147 @@
+// An update changes a JSON value with MongoDB's operators, such as {"$inc":{"stats.joins":1}}. Like a JSON patch, it
+// edits a draft, so all other text stays as it is. The paths of an update never overlap, so each operator meets the
+// stored value at its path, and their order does not matter.
+
+import { validateJson } from '../../codec/json-scan.js';
+import { Container, Item, newName, TextValue } from '../draft.js';
+import { pathsOfFilter } from '../filter/filter.js';
+import type { PathStep } from '../filter/path.js';
+import { JsonText } from '../json-text.js';
+import { ABSENT_MEMBER, REPEATED } from '../member-finder.js';
+import { withinSizeLimit } from '../patched-value.js';
+import { arrayIndex, shortened } from '../pointer.js';
+import { writeDraft } from '../write.js';
+import { kindText, modified, textValueOf, updateFailed, type Modifier } from './operators.js';
+import { parseUpdate } from './parse-update.js';
+
+/** A position may lie at most this far beyond the end of its array, in all paths of an update together. */
+export const MAX_PADDING = 10_000;
+
+/** Stands for a value that does not exist yet. An element that keeps it is written as null, as in MongoDB. */
+const MISSING = textValueOf('null');
+const NULL = textValueOf('null');
+const EMPTY_OBJECT = textValueOf('{}');
+const EMPTY_LIST = textValueOf('[]');
+
+/** An update that has been checked. */
+export class Update {
+  /** How many bytes the conditions of `$pull` may have read in the last `apply`. */
+  readBytes = 0;
+  readonly #conditions: number = 0;
+  readonly #modifiers: readonly Modifier[];
+  /** How deep the operators look into a value. */
+  readonly #levels: number = 0;
+
+  /** Keeps a view of `update`. Throws `invalid_json` or `invalid_request`. */
+  constructor(update: Uint8Array) {
+    validateJson(update, 0, update.length);
+    this.#modifiers = parseUpdate(new JsonText(update));
+    for (const modifier of this.#modifiers) {
+      this.#levels = Math.max(this.#levels, modifier.path.steps.length + levelsBelowPath(modifier));
+      if (modifier.op === '$pull' && modifier.condition)
+        this.#conditions += pathsOfFilter(modifier.condition.filter).length;
+    }
+  }
+
+  /** True if no operator has a path, as in {"$set":{}}. */
+  get isEmpty(): boolean {
+    return this.#modifiers.length === 0;
+  }
+
+  /** Returns the new text of a JSON value, or of a key that an upsert creates (null). Throws `patch_failed` or `too_large`. */
+  apply(target: Uint8Array | null, maxValueBytes: number): Uint8Array {
+    this.readBytes = this.#conditions * (target?.length ?? 0);
+    const edit = new Edit(target === null ? MISSING : new TextValue(new JsonText(target, this.#levels), 0));
+    for (const modifier of this.#modifiers) {
+      if (modifier.op !== '$setOnInsert' || target === null) edit.run(modifier);
+    }
+    const { draft } = edit.root;
+    return withinSizeLimit(writeDraft(draft === MISSING ? EMPTY_OBJECT : draft, maxValueBytes), maxValueBytes);
+  }
+}
+
+/** An operator that compares whole elements needs all their levels. */
+function levelsBelowPath({ op }: Modifier): number {
+  if (op === '$addToSet' || op === '$pull') return Infinity;
+  return op === '$push' ? 1 : 0;
+}
+
+class Edit {
+  readonly root: Item;
+  #paddingLeft = MAX_PADDING;
+
+  constructor(value: TextValue) {
+    this.root = new Item(ABSENT_MEMBER, null, value);
+  }
+
+  run(modifier: Modifier): void {
+    const { op, path } = modifier;
+    const creates = op !== '$unset' && op !== '$pull';
+    let [item, position] = [this.root, ABSENT_MEMBER];
+    let parent: Container | null = null;
+    for (const step of path.steps) {
+      if (item.draft === MISSING) {
+        if (!creates) return;
+        item.draft = typeof step === 'number' ? EMPTY_LIST : EMPTY_OBJECT;
+      }
+      parent = opened(item, step);
+      if (parent === null) {
+        if (op === '$unset') return;
+        throw updateFailed(modifier, `${kindText(item.draft)} has no ${stepText(step)}`);
+      }
+      position = reach(modifier, parent, String(step));
+      if (position === ABSENT_MEMBER) {
+        if (!creates) return;
+        position = this.#add(modifier, parent, String(step));
+      }
+      item = parent.item(position);
+    }
+    // No other path leads to this value or through it, so the value is still text.
+    const old = item.draft === MISSING ? null : (item.draft as TextValue);
+    if (old === null && !creates) return;
+    if (op !== '$unset') item.draft = modified(modifier, old);
+    else if (parent!.isArray) item.draft = NULL;
+    else parent!.pieces.splice(position, 1);
+  }
+
+  /** Adds a missing member or element, and returns its position among the pieces. */
+  #add(modifier: Modifier, parent: Container, step: string): number {
+    if (!parent.isArray) return parent.pieces.push(new Item(ABSENT_MEMBER, newName(step), MISSING)) - 1;
+    const padding = Number(step) - parent.length;
+    this.#paddingLeft -= padding;
+    if (this.#paddingLeft < 0) {
+      throw updateFailed(modifier, `the update would fill the gaps in arrays with more than ${MAX_PADDING} nulls`);
+    }
+    for (let i = 0; i <= padding; i++) parent.pieces.push(new Item(ABSENT_MEMBER, null, MISSING));
+    return parent.pieces.length - 1;
+  }
+}
+
+/** Returns null if the item's value cannot have this step. A name of digits selects an element where it meets an array. */
+function opened(item: Item, step: PathStep): Container | null {
+  const { text, value } = item.draft;
+  const fits = text.isArray(value)
+    ? arrayIndex(String(step)) !== null
+    : text.isObject(value) && typeof step === 'string';
+  if (!fits) return null;
+  if (item.draft instanceof TextValue) item.draft = new Container(item.draft);
+  return item.draft;
+}
+
+function reach(modifier: Modifier, parent: Container, step: string): number {
+  const position = parent.reach(step);
+  if (position === REPEATED) {
+    throw updateFailed(modifier, `the stored object repeats the ${stepText(step)}; replace the whole object`);
+  }
+  // "tags[0]" is a valid name, but beside an array "tags" it was meant as a position.
+  const bracket = position === ABSENT_MEMBER && !parent.isArray ? step.indexOf('[') : -1;
+  const sibling = bracket > 0 ? parent.finder.find(step.slice(0, bracket)) : ABSENT_MEMBER;
+  if (sibling >= 0 && parent.text.isArray(parent.children[sibling]! + 1)) {
+    throw updateFailed(modifier, 'write a position in an array as in "tags.0" or "$.tags[0]"');
+  }
+  return position;
+}
+
+function stepText(step: PathStep): string {
+  return typeof step === 'number' ? `position ${step}` : `member ${JSON.stringify(shortened(step))}`;
+}
