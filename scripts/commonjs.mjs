@@ -60,6 +60,8 @@ export async function writeCommonJs(entries, folder) {
       // Only this option drops the comments, which the declarations have too.
       minifyWhitespace: true,
       metafile: true,
+      // The client passes it to `createRequire`, which takes a path as well.
+      define: { 'import.meta.url': '__filename' },
       inject: name === 'client' ? [TEXT_DECODER] : [],
       plugins: name === 'client' ? [builtinModules] : [builtinModules, usesClient],
     });

@@ -40,13 +40,18 @@ const KEY_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'patch [key] [patch]',
-    summary: 'change parts of a JSON value with a merge patch or a JSON patch',
+    summary: 'change parts of a JSON value with a merge patch, an update or a JSON patch',
     load: async () => (await import('./commands/data/key-commands.js')).definePatch,
   },
   {
     usage: 'incr <key> [amount]',
     summary: 'add to a counter in one atomic step',
     load: async () => (await import('./commands/data/incr-command.js')).defineIncrement,
+  },
+  {
+    usage: 'append <prefix> [value]',
+    summary: 'store a value under the next number of a counter',
+    load: async () => (await import('./commands/data/append-command.js')).defineAppend,
   },
   {
     usage: 'touch <key>',

@@ -4,6 +4,7 @@ import { MAX_PROGRESS_SECONDS, MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/
 import { invalid } from './errors.js';
 import { found, typeTagOf } from './found.js';
 import type {
+  AppendOptions,
   BatchOptions,
   CallOptions,
   ClientOptions,
@@ -160,6 +161,7 @@ const INCREMENT: Rules<TransactionIncrementOptions> = {
   by: wholeNumber(-Number.MAX_SAFE_INTEGER),
   ttlSeconds: EXPIRY.ttlSeconds,
 };
+const PATCH: Rules<TransactionPatchOptions> = { ttlSeconds: PATCH_TTL, upsert: FLAG };
 const KEYS = { prefix: KEY, startKey: KEY, endKey: KEY };
 const RANGE: Rules<TransactionRangeOptions> = {
   ...KEYS,
@@ -220,7 +222,8 @@ export const CALL_OPTIONS = {
   read: { ...READ, onStaleness: FUNCTION } satisfies Rules<GetOptions>,
   write: WRITE,
   put: { ...WRITE, ...EXPIRY } satisfies Rules<PutOptions>,
-  patch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<PatchOptions>,
+  patch: { ...WRITE, ...PATCH } satisfies Rules<PatchOptions>,
+  append: { ...CALL, ...EXPIRY, counter: KEY } satisfies Rules<AppendOptions>,
   touch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<TouchOptions>,
   increment: { ...CALL, ...INCREMENT } satisfies Rules<IncrementOptions>,
   putRaw: { ...WRITE, ...EXPIRY, contentType: CONTENT_TYPE } satisfies Rules<PutRawOptions>,
@@ -288,7 +291,7 @@ export const CALL_OPTIONS = {
   } satisfies Rules<LockOptions>,
   transactionPut: EXPIRY satisfies Rules<TransactionPutOptions>,
   transactionPutRaw: { ...EXPIRY, contentType: CONTENT_TYPE } satisfies Rules<TransactionPutRawOptions>,
-  transactionPatch: { ttlSeconds: PATCH_TTL } satisfies Rules<TransactionPatchOptions>,
+  transactionPatch: PATCH,
   transactionIncrement: INCREMENT,
   transactionRange: RANGE,
   client: {
@@ -336,7 +339,9 @@ export const OPERATIONS = {
   put: { put: GIVEN, value: GIVEN, ...EXPIRY },
   putBytes: { put: GIVEN, bytes: GIVEN, contentType: CONTENT_TYPE, ...EXPIRY },
   get: { get: GIVEN },
-  patch: { patch: GIVEN, changes: GIVEN, ttlSeconds: PATCH_TTL },
+  patch: { patch: GIVEN, changes: GIVEN, ...PATCH },
+  append: { append: TEXT, counter: GIVEN, value: GIVEN, ...EXPIRY },
+  appendBytes: { append: TEXT, counter: GIVEN, bytes: GIVEN, contentType: CONTENT_TYPE, ...EXPIRY },
   touch: { touch: GIVEN, ttlSeconds: { ...PATCH_TTL, isRefusedUndefined: true } },
   increment: { increment: GIVEN, ...INCREMENT, createParents: FLAG },
 } as const;
@@ -350,6 +355,7 @@ const OPERATOR: Rule = {
 export const COMPARES = {
   revision: { key: GIVEN, revision: IF_REVISION, op: OPERATOR },
   exists: { key: GIVEN, exists: { ...FLAG, isRefusedUndefined: true } },
+  filter: { key: GIVEN, filter: { ...FILTER, isRefusedUndefined: true } },
   value: { key: GIVEN, value: GIVEN, path: TEXT, op: OPERATOR },
   range: {
     ...KEYS,

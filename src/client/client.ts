@@ -12,7 +12,7 @@ import * as catalog from './catalog.js';
 import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE_FIELDS, type ConsistencyFields } from './consistency.js';
-import { increment } from './counters.js';
+import { append, increment } from './counters.js';
 import { atCaller, HistoryGoneError, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
@@ -22,6 +22,7 @@ import {
   conditionMember,
   expiryFields,
   givenBytes,
+  isUpdate,
   listOf,
   namedItem,
   parsed,
@@ -39,7 +40,9 @@ import { pagedVersions, parsedVersion } from './key-versions.js';
 import { keyedResult } from './keyed-result.js';
 import type { LockCalls } from './locks/lock-calls.js';
 import { Locks } from './locks/locks.js';
+import { checkKnowsUpdates } from './node-version.js';
 import type {
+  AppendOptions,
   BatchOperation,
   BatchOptions,
   CallOptions,
@@ -87,6 +90,7 @@ import { versionOfKey } from './pending-writes.js';
 import { deleteRange } from './range-deletion.js';
 import { boundsOf, listEntries, pagesOf, rangeItems, uncheckedRangeItems } from './range.js';
 import type {
+  Appended,
   BatchSuccess,
   Entry,
   HeldLock,
@@ -122,6 +126,7 @@ import {
 import { TransactionQueues } from './transactions/transaction-turn.js';
 import type { Transaction } from './transactions/transaction.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
+import type { Patch } from './update-types.js';
 import { parsedEvent, watchOf } from './watch.js';
 
 /**
@@ -261,20 +266,27 @@ export class BinaryClient {
    * Changes parts of a JSON value, and leaves the text of the other parts unchanged. Without `ttlSeconds` the key keeps
    * its expiry.
    *
-   * @param patch An object is a merge patch (RFC 7396), which creates a missing key. An array is a JSON patch (RFC
-   * 6902). A Uint8Array holds either kind as JSON text, in which numbers keep every digit.
+   * @param patch An object with MongoDB's operators is an update, which creates a missing key only with `upsert`. Another
+   * object is a merge patch (RFC 7396), which creates a missing key. An array is a JSON patch (RFC 6902). A Uint8Array
+   * holds any of them as JSON text, in which numbers keep every digit.
    * @example
    * await cairn.patch('user:1', { city: 'Oslo', phone: null }); // sets city, removes phone
+   * await cairn.patch('room:7', { $addToSet: { members: 'ann' }, $inc: { joins: 1 } }, { upsert: true });
    */
-  async patch(key: Key, patch: object, options: PatchOptions = NO_OPTIONS): Promise<{ revision: number }> {
+  async patch<Name extends string = string>(
+    key: Key,
+    patch: Patch<Name>,
+    options: PatchOptions = NO_OPTIONS,
+  ): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, CALL_OPTIONS.patch);
-    const change = patchFields(patch, options.ttlSeconds, 'patch');
+    const change = patchFields(patch, options, 'patch');
     const fields = { key: keyBytes, ...change, ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
       versionsOf: versionOfKey(keyBytes),
       place: this.#calls.order.begin(() => [keyBytes]),
+      check: isUpdate(change) ? checkKnowsUpdates : undefined,
       encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
       decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
     });
@@ -303,6 +315,18 @@ export class BinaryClient {
    */
   async increment(key: Key, options: IncrementOptions = NO_OPTIONS): Promise<number> {
     return increment(this.#calls, key, options);
+  }
+
+  /**
+   * Increments a counter, and stores the value under the prefix and the new number, in one atomic step. The numbers have
+   * no gaps, and follow the order of the commits. The prefix and the counter need the same hash tag.
+   *
+   * @throws PatchError if the key exists, because the counter was reset, or if the counter is not an integer.
+   * @example
+   * const { key, number } = await cairn.append('room:{7}:message:', { text: 'Hi' }, { counter: 'room:{7}:last' });
+   */
+  async append(prefix: string, value: unknown, options: AppendOptions): Promise<Appended> {
+    return append(this.#calls, prefix, value, options);
   }
 
   /** Deletes a key. `deleted` is false if the key did not exist. */
@@ -552,7 +576,7 @@ export class BinaryClient {
    * @example
    * await cairn.patchMany({ prefix: 'order:', filter: { status: 'open' }, patch: { status: 'late' } });
    */
-  async patchMany(options: PatchManyOptions): Promise<FilteredWriteResult> {
+  async patchMany<Name extends string = string>(options: PatchManyOptions<Name>): Promise<FilteredWriteResult> {
     return patchMany(this.#calls, options);
   }
 

@@ -2,9 +2,11 @@ import { pointerTo } from '../encoding/json/pointer.js';
 import type { Calls } from './calls.js';
 import { checkMembers, CALL_OPTIONS } from './check-options.js';
 import { invalid, withNameOf } from './errors.js';
-import { bytesOf } from './fields.js';
+import { binaryOf, BYTES_TYPE, bytesOf, expiryFields } from './fields.js';
 import { found } from './found.js';
-import type { IncrementOptions, Key, TxnRequest } from './options.js';
+import { jsonBytes } from './json-value.js';
+import type { AppendOptions, IncrementOptions, Key, TxnRequest } from './options.js';
+import type { Appended } from './results.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
 
 /** Excludes `$.scores[0]` and `scores[0]`, which would silently become the names of new members. */
@@ -18,6 +20,20 @@ export async function increment(calls: Calls, key: Key, options: IncrementOption
     return parsedAnswer(await sendTxn(calls, txnRequestFields(request), options)).results[0]!.value as number;
   } catch (error) {
     throw withNameOf(error, () => `the key ${found(Buffer.from(keyBytes).toString())}`);
+  }
+}
+
+export async function append(calls: Calls, prefix: string, value: unknown, options: AppendOptions): Promise<Appended> {
+  if (typeof prefix !== 'string') throw new TypeError(`prefix: expected a string, found ${found(prefix)}`);
+  checkMembers(options, CALL_OPTIONS.append, 'options');
+  const counter = bytesOf(options.counter, 'options.counter');
+  const bytes = binaryOf(value);
+  const content = bytes === null ? { value: jsonBytes(value, 'value') } : { value: bytes, contentType: BYTES_TYPE };
+  const put = { key: bytesOf(prefix, 'prefix'), ...content, ...expiryFields(options) };
+  try {
+    return (await sendTxn(calls, { success: [{ append: { counter, put } }] }, options)).results[0] as Appended;
+  } catch (error) {
+    throw withNameOf(error, () => `the append to ${found(prefix)}`);
   }
 }
 

@@ -2,13 +2,18 @@ import { decodeText } from '../base/decode-text.js';
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types';
 import { CairnError } from '../base/errors.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
+import { jsonProblem } from '../encoding/codec/json-scan.js';
+import { JsonText } from '../encoding/json/json-text.js';
+import { patchFormatOf } from '../encoding/json/update-syntax.js';
 import { OPERATIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
+import { exactJson } from './filter-text.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import { keyedResult } from './keyed-result.js';
-import type { BatchOperation, Key, PutOptions, WriteOptions } from './options.js';
+import type { BatchOperation, Key, PatchOptions, PutOptions, WriteOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
+import type { UpdateOperators } from './update-types.js';
 
 // Converts the arguments of calls to fields of protocol messages, and the fields of responses to results. A request is
 // encoded when a connection is ready, and again for each retry. Its fields therefore share no memory with the caller.
@@ -75,12 +80,14 @@ const OPEN_BRACE = 0x7b;
 
 type PatchFields = NonNullable<RequestFields['patch']>;
 
-/** An object is a merge patch, an array a JSON patch. Bytes are the JSON text of either. */
+const WIRE_FORMATS = { merge: wire.PatchFormat.MERGE, json: wire.PatchFormat.JSON, update: wire.PatchFormat.UPDATE };
+
+/** An array is a JSON patch, an object with operators an update, and another object a merge patch. Bytes are JSON text. */
 export function patchFields(
   patch: object,
-  ttlSeconds: number | undefined,
+  { ttlSeconds, upsert }: Pick<PatchOptions, 'ttlSeconds' | 'upsert'>,
   where: string,
-): Pick<PatchFields, 'patch' | 'format' | 'ttlSeconds'> {
+): Pick<PatchFields, 'patch' | 'format' | 'ttlSeconds' | 'upsert'> {
   const bytes = binaryOf(patch);
   const text = bytes ?? (typeof patch === 'object' ? jsonBytes(patch, where) : NO_BYTES);
   // The JSON of an object such as a Date or a URL is a string, which would replace the whole value.
@@ -88,9 +95,25 @@ export function patchFields(
     const expected = 'an object with the members to change, or an array of operations';
     throw new TypeError(`${where}: expected ${expected}, found ${found(patch)}; to replace the value, use put`);
   }
-  const isArray = text.find((byte) => byte > 0x20) === OPEN_BRACKET;
-  const format = isArray ? wire.PatchFormat.JSON : wire.PatchFormat.MERGE;
-  return { patch: text, format, ...(ttlSeconds === undefined ? {} : { ttlSeconds }) };
+  const problem = bytes && jsonProblem(bytes, 0, bytes.length);
+  if (problem !== null) throw clientError(problem);
+  const format = patchFormatOf(new JsonText(text, 1), 0);
+  if (format === 'update') checkRemovals(patch, where);
+  else if (upsert !== undefined) {
+    const remedy = 'a merge patch creates a missing key unless you pass ifExists, and a JSON patch never does';
+    throw invalid('invalid_request', `${where}: upsert needs an update with operators such as $set; ${remedy}`);
+  }
+  const fields = { patch: text, format: WIRE_FORMATS[format] };
+  return Object.assign(fields, ttlSeconds !== undefined && { ttlSeconds }, upsert && { upsert });
+}
+
+/** JSON leaves out `undefined`. A condition of `$pull` would then remove more elements, and `$unset` nothing. */
+function checkRemovals({ $pull, $unset }: UpdateOperators, where: string): void {
+  exactJson({ $pull: $pull ?? null, $unset: $unset ?? null }, where);
+}
+
+export function isUpdate(patch: Pick<PatchFields, 'format'> | null | undefined): boolean {
+  return patch?.format === wire.PatchFormat.UPDATE;
 }
 
 /** On the wire JSON has no content type. */

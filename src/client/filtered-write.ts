@@ -9,10 +9,11 @@ import { encodeRequestFrame, type RequestFields } from '../encoding/codec/client
 import { closedError, type Calls } from './calls.js';
 import { CALL_OPTIONS, copyOptions } from './check-options.js';
 import { asPartial, ClientError, FilteredWriteError } from './errors.js';
-import { NO_BYTES, patchFields, wanted } from './fields.js';
+import { isUpdate, NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
+import { checkKnowsUpdates } from './node-version.js';
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
 import { SessionSlots } from './session-slots.js';
@@ -32,9 +33,11 @@ export function deleteMany(calls: Calls, options: DeleteManyOptions): Promise<Fi
 
 export function patchMany(calls: Calls, options: PatchManyOptions): Promise<FilteredWriteResult> {
   const selection = selectionMembers(options, CALL_OPTIONS.patchMany);
-  const patch = filterText(patchFields(options.patch, undefined, 'options.patch').patch, 'options.patch');
+  const change = patchFields(options.patch, {}, 'options.patch');
+  const patch = filterText(change.patch, 'options.patch');
   const more = givenMembers({ ttl: options.ttlSeconds, runId: options.runId });
-  return new FilteredWriteRun(calls, 'patchMany', [...selection, `"patch":${patch}`, ...more], options).run();
+  const members = [...selection, `"patch":${patch}`, ...more];
+  return new FilteredWriteRun(calls, 'patchMany', members, options, isUpdate(change)).run();
 }
 
 class FilteredWriteRun {
@@ -43,14 +46,22 @@ class FilteredWriteRun {
   /** The members of each request as JSON text. */
   readonly #members: readonly string[];
   readonly #options: DeleteManyOptions;
+  readonly #isUpdate: boolean;
   #total = ZERO_TOTALS;
   /** Keys that are not counted yet may have been written. */
   #hasLostWrites = false;
 
-  constructor(calls: Calls, message: Message, members: readonly string[], options: DeleteManyOptions) {
+  constructor(
+    calls: Calls,
+    message: Message,
+    members: readonly string[],
+    options: DeleteManyOptions,
+    isUpdate = false,
+  ) {
     const { dryRun, ifUnchangedSince } = options;
     this.#calls = calls;
     this.#message = message;
+    this.#isUpdate = isUpdate;
     this.#members = [...members, ...givenMembers({ dryRun, ifUnchangedSince })];
     this.#options = copyOptions(options, CALL_OPTIONS[message]);
   }
@@ -124,6 +135,7 @@ class FilteredWriteRun {
       isRead: session === null,
       followsWrites: true,
       isStoppable: true,
+      check: this.#isUpdate ? checkKnowsUpdates : undefined,
       encode: (id) => encodeRequestFrame({ id, session, [this.#message]: { json, ...fields } }),
       decode(response, isUncertain): Step {
         const answer = wanted(response.query, response);

@@ -82,6 +82,7 @@ function reloaded(last: PemTexts, reload: () => TlsFiles): PemTexts {
 }
 
 export type {
+  Appended,
   BatchResult,
   BatchSuccess,
   Entry,
@@ -129,6 +130,7 @@ export type {
   QueryPageOptions,
 } from './query-types.js';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
+export type { Patch, UpdateOperators } from './update-types.js';
 export type {
   Transaction,
   TransactionIncrementOptions,
@@ -138,6 +140,7 @@ export type {
   TransactionRangeOptions,
 } from './transactions/transaction.js';
 export type {
+  AppendOptions,
   BatchOperation,
   BatchOptions,
   CallOptions,

@@ -1,3 +1,5 @@
+import type { Filter } from '../base/query-json.js';
+
 /** A key, as text or bytes. Text is stored as UTF-8. */
 export type Key = string | Uint8Array;
 
@@ -131,6 +133,14 @@ export interface PatchOptions extends WriteOptions {
    * the expiry changes.
    */
   readonly ttlSeconds?: number;
+  /** An update creates a missing key, instead of failing with `key_not_found`. Other patches refuse this option. */
+  readonly upsert?: boolean;
+}
+
+/** The expiry is that of the new key. The counter keeps its own. */
+export interface AppendOptions extends CallOptions, Pick<PutOptions, 'ttlSeconds' | 'expiresAt'> {
+  /** The key that holds the last number. It needs the same hash tag as the prefix. A missing counter starts at 0. */
+  readonly counter: Key;
 }
 
 export interface TouchOptions extends WriteOptions {
@@ -274,6 +284,8 @@ export type TxnCompare =
   /** The revision of an absent key is 0. */
   | { readonly key: Key; readonly revision: number; readonly op?: CompareOperator }
   | { readonly key: Key; readonly exists: boolean }
+  /** Holds if the value matches the filter, as in a query. A missing or raw value matches no filter. */
+  | { readonly key: Key; readonly filter: Filter<bigint | Date> | Uint8Array }
   /**
    * `path` is a JSON pointer to a part of the value. A Uint8Array as the `value` is JSON text,
    * which keeps every digit.
@@ -290,7 +302,10 @@ export type TxnOperation =
   | BatchOperation
   | { readonly get: Key }
   /** Changes parts of a value, as `patch` of the client does. */
-  | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number }
+  | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number; readonly upsert?: boolean }
+  /** Stores a value under a prefix and the next number, as `append` of the client does. All keys need one hash tag. */
+  | ({ readonly append: string } & Omit<AppendOptions, keyof CallOptions> &
+      ({ readonly value: unknown } | { readonly bytes: Uint8Array; readonly contentType?: string }))
   /** Sets a new time to live, as `touch` of the client does. */
   | { readonly touch: Key; readonly ttlSeconds: number }
   /** Adds to an integer. `path` is a JSON pointer. A missing parent is an error without `createParents`. */

@@ -2,6 +2,7 @@ import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.js';
 import type { CallOptions, ConsistencyOptions, PageOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
+import type { Patch } from './update-types.js';
 
 /**
  * Conditions by path, in the syntax of MongoDB. A bigint keeps its digits. A Date stands for its
@@ -82,13 +83,13 @@ export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, '
   readonly onProgress?: (total: FilteredWriteResult) => void;
 }
 
-export interface PatchManyOptions extends DeleteManyOptions {
-  /** A merge patch, a JSON patch, or the JSON text of either, as in `patch`. */
-  readonly patch: object;
+export interface PatchManyOptions<Name extends string = string> extends DeleteManyOptions {
+  /** A merge patch, an update or a JSON patch, or its JSON text, as in `patch`. An update never creates a key. */
+  readonly patch: Patch<Name>;
   /** 0 removes the expiry. Default: each key keeps its expiry. */
   readonly ttlSeconds?: number;
   /**
-   * The `runId` from a dry run of this JSON patch. If the call fails, repeat it with the same id within 24 hours, and
+   * The `runId` from a dry run of this update or JSON patch. If the call fails, repeat it with the same id within 24 hours, and
    * no key is patched twice.
    */
   readonly runId?: string | undefined;

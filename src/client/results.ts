@@ -79,7 +79,15 @@ export interface TxnAnswer<Result> {
   readonly results: readonly (Result | null)[];
 }
 
-export interface TxnResult {
+export interface Appended {
+  /** The prefix, followed by the number in 16 digits. */
+  readonly key: string;
+  readonly number: number;
+  readonly revision: number;
+}
+
+/** Only the result of an append has `key` and `number`. */
+export interface TxnResult extends Partial<Appended> {
   readonly revision: number;
   /** Whether a delete found a value. */
   readonly deleted?: boolean;
@@ -88,7 +96,7 @@ export interface TxnResult {
   readonly expiresAt?: Date;
 }
 
-export interface RawTxnResult {
+export interface RawTxnResult extends Partial<Appended> {
   readonly revision: number;
   readonly deleted?: boolean;
   /** The value as it is stored. */

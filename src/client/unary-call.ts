@@ -51,7 +51,7 @@ export interface UnaryRequest<T> {
    * Throws a ClientError if this node can't take the request, as when `channel.server.versionMinor` is too low for a
    * field that the node would skip. After an UnavailableError, other nodes are tried.
    */
-  readonly check?: (channel: Channel) => void;
+  readonly check?: ((channel: Channel) => void) | undefined;
   /** The errors of those parts of the request that have failed, if a response can report that. */
   readonly errorsIn?: (value: T) => readonly ClientError[];
   /** Gets the error response to each attempt, also if the call is retried. */

@@ -18,12 +18,14 @@ export function everyCall(call: CallOptions): Required<Omit<Calls, 'connect' | '
   const txn = {
     compare: [
       { key: bytes('a'), value: bytes('1') },
+      { key: bytes('a'), filter: bytes('{}') },
       { prefix: bytes('b'), unchangedSince: 5 },
     ],
     success: [
       { put: bytes('a'), bytes: bytes('2'), expiresAt: date() },
       { patch: bytes('b'), changes: bytes('{}') },
       { increment: bytes('c') },
+      { append: 'e', counter: bytes('e'), bytes: bytes('3'), expiresAt: date() },
       { touch: bytes('d'), ttlSeconds: 5 },
     ],
     failure: [{ get: bytes('a') }, { delete: bytes('b') }],
@@ -38,6 +40,7 @@ export function everyCall(call: CallOptions): Required<Omit<Calls, 'connect' | '
     patch: [bytes('a'), bytes('{"n":1}'), { ...call, ttlSeconds: 5 }],
     touch: [bytes('a'), { ...call, ttlSeconds: 5 }],
     increment: [bytes('a'), { ...call, by: 2, path: 'n' }],
+    append: ['a', bytes('1'), { ...call, counter: bytes('a'), expiresAt: date() }],
     delete: [bytes('a'), { ...call, ifRevision: 5 }],
     batch: [
       [

@@ -172,6 +172,10 @@ const NO_TXN_OPERATIONS = {
   'patch alone': { patch: 'a' },
   'patch of text': { patch: 'a', changes: 'b' },
   'patch with a ttl of text': { patch: 'a', changes: {}, ttlSeconds: '5' },
+  'patch with upsert': { patch: 'a', changes: {}, upsert: true },
+  'append without a counter': { append: '{a}', value: 1 },
+  'append without a value': { append: '{a}', counter: '{a}' },
+  'append to a number': { append: 5, counter: '{a}', value: 1 },
   'increment by 0.5': { increment: 'a', by: 0.5 },
   'increment by text': { increment: 'a', by: '1' },
   'touch without a ttl': { touch: 'a' },
@@ -272,6 +276,11 @@ async function main(port: string): Promise<void> {
     const increments = { ...NO_OPTIONS, ...NO_EXPIRIES, 'by 0.5': { by: 0.5 }, position: { path: 'a[0]' } };
     each<string>('increment', 'key', NO_KEYS, (key) => client.increment(key));
     each<object>('increment', 'options', increments, (options) => client.increment('a', options));
+    const counter = '{a}';
+    each<string>('append', 'prefix', NO_KEYS, (prefix) => client.append(prefix, 1, { counter }));
+    each<string>('append', 'counter', NO_KEYS, (key) => client.append('{a}:', 1, { counter: key }));
+    each<unknown>('append', 'value', NO_VALUES, (value) => client.append('{a}:', value, { counter }));
+    each<never>('append', 'options', NO_OPTIONS, (options) => client.append('{a}:', 1, options));
     each<object>('tx.increment', 'options', increments, (options) => within((tx) => tx.increment('a', options)));
     each<object>('tx.patch', 'options', NO_WRITE_OPTIONS, (options) => within((tx) => tx.patch('a', {}, options)));
     const pages = { ...NO_RANGE_OPTIONS, 'limit 0': { limit: 0 }, 'after 1': { after: 1 }, cursor: { cursor: 'a' } };

@@ -57,6 +57,7 @@ export class ScriptedCluster {
   readonly connections = new Map<Connection, string>();
   /** The release that a node reports. */
   readonly releases = new Map<string, string>();
+  versionMinor = PROTOCOL_MINOR;
   helloCount = 0;
   /** The node that has received the last of `requests`. */
   lastNode = '';
@@ -123,7 +124,7 @@ export class ScriptedCluster {
     if (request.ping) return { ping: {} };
     if (request.hello) {
       this.helloCount++;
-      const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
+      const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: this.versionMinor };
       const serverVersion = this.releases.get(nodeId) ?? null;
       return { hello: { magic: PROTOCOL_MAGIC, ...version, serverVersion, nodeId, hasUser: true, maxInFlight: 1024 } };
     }

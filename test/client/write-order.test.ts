@@ -8,6 +8,7 @@ const WRITES: Record<string, (client: BinaryClient, key: string) => Promise<unkn
   patch: (client, key) => client.patch(key, { a: 1 }),
   delete: (client, key) => client.delete(key),
   increment: (client, key) => client.increment(key),
+  append: (client, key) => client.append('log:', 1, { counter: key }),
   batch: (client, key) => client.batch([{ put: `${key}:other`, value: 1 }, { delete: key }]),
   'atomic batch': (client, key) => client.batch([{ put: `${key}:other`, value: 1 }, { delete: key }], { atomic: true }),
 };

@@ -276,7 +276,7 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     await open({ prefix: 'task:', filter: '{"n":{"$gt":1}}' });
     await summary('3 keys');
     await button('Patch…').click();
-    await dialog.getByRole('textbox').fill('{"done":true}');
+    await dialog.getByRole('textbox').fill('{$set: {done: true}}');
     await page.route('**/query/patch', (route) => route.fulfill({ status: 429, json: { code: 'rate_limited' } }), {
       times: 1,
     });

@@ -33,6 +33,8 @@ import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/encodi
 import { MAX_REGEX_INSTRUCTIONS } from '../../src/encoding/json/filter/regex.js';
 import { MAX_PATCH_MEMBERS } from '../../src/encoding/json/merge-patch.js';
 import { MAX_PATCH_OPERATIONS } from '../../src/encoding/json/operations.js';
+import { MAX_UPDATE_PATHS } from '../../src/encoding/json/update/parse-update.js';
+import { MAX_PADDING } from '../../src/encoding/json/update/update.js';
 import {
   MAX_COMPUTED,
   MAX_GROUP_PATHS,
@@ -107,6 +109,8 @@ test('the docs have the limits and defaults of the code', () => {
     'keys per batch': MAX_BATCH_KEYS,
     'members of a merge patch': MAX_PATCH_MEMBERS,
     'operations of a JSON patch': MAX_PATCH_OPERATIONS,
+    'paths of an update': MAX_UPDATE_PATHS,
+    'nulls with which an update fills the gaps in arrays': MAX_PADDING,
     'request duration': defaults.requestTimeoutMs / 1000,
     'stored values that a transaction reads': MAX_READ_BYTES,
     'stored values that a transaction compares': MAX_COMPARED_BYTES,

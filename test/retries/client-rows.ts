@@ -40,6 +40,8 @@ export const CLIENT_ROWS: Rows<RealTrial> = {
   ),
   'client.putRaw': once(client((c) => c.putRaw(KEY, Uint8Array.of(2)))),
   'client.patch': once(client((c) => c.patch(KEY, { n: 2 }))),
+  'client.patch (update)': once(client((c) => c.patch(KEY, { $inc: { n: 1 } }))),
+  'client.append': once(client((c) => c.append('{a}:', 2, { counter: '{a}' }))),
   'client.touch': once(client((c) => c.touch(KEY, { ttlSeconds: 3600 }))),
   'client.increment': once(client((c) => c.increment(KEY, { path: 'n' }))),
   'client.delete': once(client((c) => c.delete(KEY))),

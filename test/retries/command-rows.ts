@@ -126,6 +126,7 @@ export const COMMAND_ROWS: Rows<RealTrial> = {
   'cairn patch': once(late(`patch ${KEY} {"n":2}`)),
   'cairn patch (filter)': once(late(`patch {"n":2} ${FILTER}`)),
   'cairn incr': once(late(`incr ${KEY} --path n`)),
+  'cairn append': once(late('append {a}: 2 --counter {a}')),
   'cairn touch': once(late(`touch ${KEY} --ttl 1h`)),
   'cairn del': once(late(`del ${KEY}`)),
   'cairn del (prefix)': fenced(late('del --prefix a: --yes')),

@@ -2,16 +2,21 @@
 // key before that, the client applies them itself, with the code that nodes use.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { wire } from '../../encoding/codec/client-protocol.js';
 import { incrementedValue } from '../../encoding/json/increment.js';
-import { JsonPatch } from '../../encoding/json/json-patch.js';
+import { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
+import { parsePatch } from '../../encoding/json/parse-patch.js';
+import { patchFormatOf } from '../../encoding/json/update-syntax.js';
+import { Update } from '../../encoding/json/update/update.js';
 import { clientError } from '../errors.js';
-import { JSON_TYPE, patchFields, wireType } from '../fields.js';
+import { JSON_TYPE, wireType } from '../fields.js';
 import type { RawEntry } from '../results.js';
+import type { TransactionPatchOptions } from './transaction.js';
 
-export type Update = { readonly ttlSeconds?: number } & (
-  | { readonly patch: Uint8Array; readonly changes: Uint8Array }
+type BufferedPatch = TransactionPatchOptions & { readonly patch: Uint8Array; readonly changes: Uint8Array };
+
+export type BufferedUpdate = { readonly ttlSeconds?: number } & (
+  | BufferedPatch
   | { readonly increment: Uint8Array; readonly path: string; readonly by: number; readonly createParents: true }
 );
 
@@ -19,14 +24,19 @@ export type Update = { readonly ttlSeconds?: number } & (
 const MAX_VALUE_BYTES = 64 << 20;
 
 /** Returns what a read finds after the update. Throws the error with which the node would reject the commit. */
-export function updatedEntry(entry: RawEntry | null, update: Update, nowMs: number): RawEntry {
+export function updatedEntry(entry: RawEntry | null, update: BufferedUpdate, nowMs: number): RawEntry {
   const { ttlSeconds } = update;
   try {
-    if ('patch' in update) return withTtl(patchedEntry(entry, update.changes, ttlSeconds), ttlSeconds, nowMs);
+    if ('patch' in update) return withTtl(patchedEntry(entry, update), ttlSeconds, nowMs);
     const found = entry && { value: entry.bytes, contentType: wireType(entry.contentType) };
     const incremented = withBytes(entry, incrementedValue(update, found, MAX_VALUE_BYTES).value);
     return entry === null ? withTtl(incremented, ttlSeconds, nowMs) : incremented;
   } catch (error) {
+    // The package of the client alone has no dependencies, and only `$regex` in `$pull` loads one.
+    if (!(error instanceof CairnError) && 'patch' in update && Buffer.from(update.changes).includes('$regex')) {
+      const problem = 'a read after a $pull with $regex needs the package re2js, which could not be loaded';
+      throw new TypeError(`${problem}; install it, or read the key before the update`, { cause: error });
+    }
     throw clientError(errorOrThrow(error));
   }
 }
@@ -36,13 +46,14 @@ export function withTtl(entry: RawEntry, ttlSeconds: number | undefined, nowMs: 
   return ttlSeconds ? { ...entry, expiresAt: new Date(nowMs + ttlSeconds * 1000) } : entry;
 }
 
-function patchedEntry(entry: RawEntry | null, changes: Uint8Array, ttlSeconds: number | undefined): RawEntry {
-  const isMerge = patchFields(changes, undefined, 'patch').format === wire.PatchFormat.MERGE;
-  const patch = isMerge ? new MergePatch(changes) : new JsonPatch(changes);
+function patchedEntry(entry: RawEntry | null, { changes, ttlSeconds, upsert }: BufferedPatch): RawEntry {
+  const patch = parsePatch(patchFormatOf(new JsonText(changes, 1), 0), changes);
   const isTouch = ttlSeconds !== undefined && patch.isEmpty;
   if (entry === null) {
-    if (patch instanceof MergePatch && !isTouch) return withBytes(null, patch.apply(null, MAX_VALUE_BYTES));
-    throw new CairnError('key_not_found', 'there is no value to patch; only a merge patch with members creates one');
+    const creates = (patch instanceof MergePatch && !isTouch) || (patch instanceof Update && upsert);
+    if (creates) return withBytes(null, patch.apply(null, MAX_VALUE_BYTES));
+    const creators = 'only a merge patch with members or an update with upsert creates one';
+    throw new CairnError('key_not_found', `there is no value to patch; ${creators}`);
   }
   if (isTouch) return { bytes: entry.bytes, contentType: entry.contentType, revision: 0 };
   if (entry.contentType !== JSON_TYPE) {

@@ -7,7 +7,7 @@ import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.js'
 import { storedType } from '../../encoding/codec/stored-type.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
-import { updatedEntry, withTtl, type Update } from './buffered-updates.js';
+import { updatedEntry, withTtl, type BufferedUpdate } from './buffered-updates.js';
 import { CALL_OPTIONS, checkedCopy, checkMembers } from '../check-options.js';
 import { counterPointer } from '../counters.js';
 import { ClientError, clientError, ConflictError, HistoryGoneError, InvalidRequestError } from '../errors.js';
@@ -79,7 +79,7 @@ export function conflictOf(read: ComparedRead | undefined): Conflict {
 
 export interface TransactionChanges {
   readonly reads: readonly ComparedRead[];
-  readonly writes: readonly (BatchOperation | Update)[];
+  readonly writes: readonly (BatchOperation | BufferedUpdate)[];
 }
 
 export interface ReadEntries {
@@ -106,7 +106,7 @@ interface Write {
   /** Null if the updates apply to the stored value. */
   readonly replacement: Replacement | null;
   /** The patches and increments after the replacement. */
-  readonly updates: Update[];
+  readonly updates: BufferedUpdate[];
 }
 
 const NO_OPTIONS = {};
@@ -176,7 +176,7 @@ export class TransactionAttempt implements Transaction {
     for (const { key, entry } of this.#reads.values()) reads.push({ key, revision: revisionOf(entry) });
     return {
       reads,
-      writes: [...this.#writes.values()].flatMap<BatchOperation | Update>(({ replacement, updates }) =>
+      writes: [...this.#writes.values()].flatMap<BatchOperation | BufferedUpdate>(({ replacement, updates }) =>
         replacement === null ? updates : [replacement.operation, ...updates],
       ),
     };
@@ -253,6 +253,14 @@ export class TransactionAttempt implements Transaction {
     throw noQueries('tx.aggregate');
   }
 
+  /** The interface lacks this method too. The function could not read the new key, whose number only the commit gives. */
+  append(): never {
+    throw new TypeError(
+      "a transaction's function cannot append, because the number is known only at the commit. " +
+        'Call txn with an append operation, and state its conditions in `compare`',
+    );
+  }
+
   put(key: Key, value: unknown, options: TransactionPutOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPut, 'options');
     const binary = binaryOf(value);
@@ -278,7 +286,7 @@ export class TransactionAttempt implements Transaction {
 
   patch(key: Key, patch: object, options: TransactionPatchOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPatch, 'options');
-    const changes = patchFields(patch, undefined, 'patch').patch!;
+    const changes = patchFields(patch, options, 'patch').patch!;
     const own = this.#writableKey(key);
     this.#update(own, { patch: own, changes, ...options });
   }
@@ -313,7 +321,7 @@ export class TransactionAttempt implements Transaction {
     this.#writes.set(nameOf(key), { key, replacement, updates: [] });
   }
 
-  #update(key: Uint8Array, update: Update): void {
+  #update(key: Uint8Array, update: BufferedUpdate): void {
     const write = this.#writes.get(nameOf(key));
     if (write === undefined) this.#writes.set(nameOf(key), { key, replacement: null, updates: [update] });
     else write.updates.push(update);
@@ -496,7 +504,7 @@ function revisionOf(entry: RawEntry | null | undefined): number {
 /** Returns a copy, as the caller may change the bytes and the date that it gets. */
 function entryAfter(
   before: Omit<Replacement, 'operation'>,
-  updates: readonly Update[],
+  updates: readonly BufferedUpdate[],
   nowMs: number,
 ): RawEntry | null {
   let entry = before.entry && withTtl(before.entry, before.ttlSeconds, nowMs);

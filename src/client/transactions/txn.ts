@@ -4,15 +4,29 @@ import {
   type RequestFields,
   type ResponseFields,
 } from '../../encoding/codec/client-protocol.js';
+import { appendedKey } from '../../base/appended-key.js';
 import { withinPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { longListProblem } from '../../base/txn-lengths.js';
 import type { Calls } from '../calls.js';
 import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.js';
 import type { Channels } from '../connection/pool.js';
 import { ClientError, clientError } from '../errors.js';
-import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from '../fields.js';
+import {
+  batchFields,
+  binaryOf,
+  bytesOf,
+  isUpdate,
+  listOf,
+  NO_BYTES,
+  parsed,
+  patchFields,
+  rawEntry,
+  wanted,
+} from '../fields.js';
+import { filterText } from '../filter-text.js';
 import { found } from '../found.js';
-import { jsonBytes } from '../json-value.js';
+import { jsonBytes, parseJson } from '../json-value.js';
+import { checkKnowsUpdates } from '../node-version.js';
 import {
   type CallOptions,
   type CompareOperator,
@@ -21,6 +35,7 @@ import {
   type TxnRangeCompare,
   type TxnRequest,
 } from '../options.js';
+import type { KeyVersion } from '../pending-writes.js';
 import type { RawTxnResult, TxnAnswer, TxnResult } from '../results.js';
 import type { UnaryRequest } from '../unary-call.js';
 import type { OrderedWrite } from '../write-order.js';
@@ -40,7 +55,7 @@ const OPERATORS = {
   '>=': GREATER_OR_EQUAL,
 } as const satisfies Readonly<Record<CompareOperator, number>>;
 
-const KINDS = ['put', 'delete', 'get', 'patch', 'touch', 'increment'] as const;
+const KINDS = ['put', 'delete', 'get', 'patch', 'touch', 'increment', 'append'] as const;
 
 /** The transactions of a lock run while the client closes. Only its release waits behind the client's other writes. */
 export function sendTxn(
@@ -55,11 +70,10 @@ export function sendTxn(
     place: isOfLock ? undefined : placeOf(calls, operations, route),
     isRead: operations.every(({ get }) => get),
     ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
-    versionsOf: (answer) => {
-      const executed = answer === undefined ? operations : ((answer.succeeded ? txn.success : txn.failure) ?? []);
-      return executed.flatMap(storedKeyOf).map((key) => ({ key, revision: answer?.revision ?? 0 }));
-    },
-    check: () => {
+    versionsOf: (answer) => storedVersions(txn, answer),
+    check: (channel) => {
+      const hasFilter = txn.compare?.some(({ filter }) => filter);
+      if (hasFilter || operations.some(({ append, patch }) => append || isUpdate(patch))) checkKnowsUpdates(channel);
       const problem = longListProblem([txn.compare, txn.success, txn.failure].map((list) => list?.length ?? 0));
       if (problem !== null) throw clientError(problem);
     },
@@ -78,9 +92,10 @@ function placeOf(calls: Calls, operations: readonly OperationFields[], route: Ch
   return calls.order.begin(() => own.map((operation) => writtenKeyOf(operation)!));
 }
 
+/** An append is routed and ordered by its counter, because only the node knows the new key. */
 function writtenKeyOf(operation: OperationFields): Uint8Array | undefined {
-  const { put, delete: deletion, patch, increment, expiringIncrement } = operation;
-  return (put ?? deletion ?? patch ?? increment ?? expiringIncrement)?.key ?? undefined;
+  const { put, delete: deletion, patch, increment, expiringIncrement, append } = operation;
+  return (put ?? deletion ?? patch ?? increment ?? expiringIncrement)?.key ?? append?.counter ?? undefined;
 }
 
 /** `ownsBytes`: as in `batchFields`, for the operations of `success`. */
@@ -97,13 +112,17 @@ export function txnRequestFields(request: TxnRequest, ownsBytes = false): TxnFie
 function compareFields(compare: TxnCompare | TxnRangeCompare, where: string): CompareFields {
   if (typeof compare !== 'object' || compare === null) {
     throw new TypeError(
-      `${where}: expected { key, revision }, { key, exists }, { key, value } or { prefix, unchangedSince }, found ${found(compare)}`,
+      `${where}: expected { key, revision }, { key, exists }, { key, value }, { key, filter } or { prefix, unchangedSince }, found ${found(compare)}`,
     );
   }
   if ('unchangedSince' in compare) {
     checkMembers(compare, COMPARES.range, where);
     const { startKey, endKey } = selectedRange(compare, where);
     return { key: startKey, unchanged: { endKey, since: compare.unchangedSince } };
+  }
+  if ('filter' in compare) {
+    checkMembers(compare, COMPARES.filter, where);
+    return { key: bytesOf(compare.key, `${where}.key`), filter: filterText(compare.filter, `${where}.filter`) };
   }
   const kind = 'revision' in compare ? 'revision' : 'exists' in compare ? 'exists' : 'value';
   checkMembers(compare, COMPARES[kind], where);
@@ -136,16 +155,22 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
     }
     if ('patch' in operation) {
       checkMembers(operation, OPERATIONS.patch, where);
-      const { patch, changes, ttlSeconds } = operation;
+      const { patch, changes } = operation;
       return {
-        patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, ttlSeconds, `${where}.changes`) },
+        patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, operation, `${where}.changes`) },
       };
     }
     if ('touch' in operation) {
       // A missing ttl must be refused too, because the empty patch would change nothing.
       const { touch, ttlSeconds } = operation;
       checkMembers({ ...operation, ttlSeconds }, OPERATIONS.touch, where);
-      return { patch: { key: bytesOf(touch, `${where}.touch`), ...patchFields([], ttlSeconds, where) } };
+      return { patch: { key: bytesOf(touch, `${where}.touch`), ...patchFields([], { ttlSeconds }, where) } };
+    }
+    if ('append' in operation) {
+      checkMembers(operation, 'bytes' in operation ? OPERATIONS.appendBytes : OPERATIONS.append, where);
+      const { append, counter, ...content } = operation;
+      const { put } = batchFields({ put: bytesOf(append, `${where}.append`), ...content }, where);
+      return { append: { counter: bytesOf(counter, `${where}.counter`), put: put! } };
     }
     if ('increment' in operation) {
       checkMembers(operation, OPERATIONS.increment, where);
@@ -162,21 +187,29 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
   return batchFields(operation, where, ownsBytes);
 }
 
-function storedKeyOf(operation: OperationFields): Uint8Array | [] {
-  return operation.delete ? [] : (writtenKeyOf(operation) ?? []);
+function storedVersions({ success, failure }: TxnFields, answer?: TxnAnswer<RawTxnResult>): KeyVersion[] {
+  const lists = answer === undefined ? [success, failure] : [answer.succeeded ? success : failure];
+  return lists
+    .flatMap((list) => list ?? [])
+    .flatMap((operation, i) => storedKeysOf(operation, answer?.results[i]?.number))
+    .map((key) => ({ key, revision: answer?.revision ?? 0 }));
+}
+
+/** Until the number of an append is known, the lowest and the highest key stand for the keys that it may store. */
+function storedKeysOf(operation: OperationFields, number: number | undefined): Uint8Array[] {
+  const key = writtenKeyOf(operation);
+  if (key === undefined || operation.delete) return [];
+  const prefix = operation.append?.put?.key;
+  if (!prefix) return [key];
+  const numbers = number === undefined ? [1, Number.MAX_SAFE_INTEGER] : [number];
+  return [key, ...numbers.map((each) => appendedKey(prefix, each))];
 }
 
 /** The key whose leader takes the transaction. */
 function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
   const operation = success?.[0] ?? failure?.[0] ?? {};
-  const body =
-    operation.put ??
-    operation.delete ??
-    operation.get ??
-    operation.patch ??
-    operation.increment ??
-    operation.expiringIncrement;
-  return compare?.find(({ unchanged }) => !unchanged)?.key ?? body?.key ?? compare?.[0]?.key ?? NO_BYTES;
+  const key = operation.get?.key ?? writtenKeyOf(operation);
+  return compare?.find(({ unchanged }) => !unchanged)?.key ?? key ?? compare?.[0]?.key ?? NO_BYTES;
 }
 
 /** Decodes the response to `request`. Throws a ClientError if the number of results does not match the request. */
@@ -201,6 +234,11 @@ function txnAnswer(
 }
 
 function resultOf(operation: OperationFields, { revision, deleted, found }: ResultFields): RawTxnResult | null {
+  if (operation.append) {
+    const number = parseJson(found?.value ?? NO_BYTES) as number;
+    const key = Buffer.from(appendedKey(operation.append.put!.key!, number)).toString('utf8');
+    return { key, number, revision: found?.revision ?? 0 };
+  }
   if (operation.get || operation.increment || operation.expiringIncrement) return found ? rawEntry(found) : null;
   return { revision: revision ?? 0, ...(operation.delete ? { deleted: deleted ?? false } : {}) };
 }

@@ -83,7 +83,7 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
         Keys that are written after this dialog opened are skipped. If you cancel, the changes so far remain.
       </p>
       <Field
-        label={isPatch ? 'Merge patch or JSON patch' : 'To continue, type "delete"'}
+        label={isPatch ? 'Merge patch, update or JSON patch' : 'To continue, type "delete"'}
         value={typed}
         onInput={setTyped}
       />

@@ -98,6 +98,7 @@ export class LockWorld {
     const found = this.keys.get(String(compare.key));
     if ('exists' in compare) return (found !== undefined) === compare.exists;
     if ('revision' in compare) return (found?.revision ?? 0) === compare.revision;
+    if ('filter' in compare) throw new Error('a lock compares with no filter');
     assert.equal(compare.path, '/id');
     return (found?.value as { id?: string } | undefined)?.id === compare.value;
   }

@@ -81,7 +81,7 @@ async function countMatches(send: Send, { runId }: Flags): Promise<FilteredWrite
   return runId === undefined ? counted : { ...counted, failed: 0, failures: [] };
 }
 
-/** Says how to repeat a JSON patch without patching a key twice. Other changes are idempotent, and get null. */
+/** Says how to repeat an update or a JSON patch without patching a key twice. Other changes are idempotent, and get null. */
 function adviceFor({ runId }: FilteredWriteResult): string | null {
   return runId === undefined
     ? null

@@ -34,15 +34,16 @@ type ConditionOptions = PrintedKeyOptions & {
   readonly ifAbsent?: true;
 };
 type ManyKeysOptions = ConditionOptions & FilterFlags & { readonly prefix?: string; readonly all?: true };
-type PutOptions = ConditionOptions & {
+export type ValueOptions = {
   readonly string?: true;
   readonly file?: string;
   readonly contentType?: string;
   readonly ttl?: number;
 };
 
+type PutOptions = ConditionOptions & ValueOptions;
 type TouchOptions = ConditionOptions & { readonly ttl: number };
-type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'>;
+type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'> & { readonly upsert?: true };
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
@@ -75,13 +76,16 @@ Examples:
   addPrintedKeyOptions(addConsistencyOptions(get));
 }
 
-export function definePut(put: Command, terminal: Terminal): void {
-  put
+export function addValueOptions(command: Command): Command {
+  return command
     .option('--string', 'store the value as a JSON string')
     .option('--file <path>', 'read the value from a file; - is standard input')
     .option('--content-type <type>', 'store raw bytes with this media type, such as image/png, instead of JSON')
     .option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d', positiveSeconds);
-  addConditions(put)
+}
+
+export function definePut(put: Command, terminal: Terminal): void {
+  addConditions(addValueOptions(put))
     .addHelpText(
       'after',
       `
@@ -99,21 +103,26 @@ Examples:
 export function definePatch(patch: Command, terminal: Terminal): void {
   patch.option('--file <path>', 'read the patch from a file; - is standard input').addOption(ttlOption());
   patch
+    .addOption(
+      new Option('--upsert', 'with an update: create the key if it does not exist').conflicts(['prefix', 'all']),
+    )
     .option('--prefix <prefix>', 'patch the keys with this prefix that match --filter; asks for confirmation')
     .option('--all', 'patch all keys that match --filter; asks for confirmation')
-    .option('--run-id <id>', 'with --filter: continue the interrupted JSON patch that has printed this id');
+    .option('--run-id <id>', 'with --filter: continue the interrupted update or JSON patch that has printed this id');
   addConditions(addFilterOptions(patch))
     .addHelpText(
       'after',
       `
-An object is a merge patch (RFC 7396): its members replace those of the value, null removes one.
-It has no operators such as $set, and no dotted paths: write {"address":{"city":"Bern"}}.
+An object with MongoDB's operators is an update: $set, $unset, $inc, $min, $max, $push, $addToSet,
+$pull and $setOnInsert. Put it in single quotes, because the shell replaces $set.
+Another object is a merge patch (RFC 7396): its members replace those of the value, null removes one.
 An array is a JSON patch (RFC 6902): a list of operations that are done in order, all or none.
 The rest of the value keeps its text, and the key keeps its expiry.
 Exit code 3 when there is no value to patch.
 
 Examples:
   cairn patch user:123 '{"age":31,"nickname":null}'
+  cairn patch room:7 '{"$addToSet":{"members":"ann"},"$inc":{"stats.joins":1}}' --upsert
   cairn patch user:123 '[{"op":"test","path":"/age","value":30},{"op":"replace","path":"/age","value":31}]'
   cairn patch --prefix order: --filter '{"status":"open"}' '{"status":"late"}' --dry-run
 
@@ -277,10 +286,23 @@ async function writeTtl(
 
 async function runPut(terminal: Terminal, text: string, value: string | undefined, options: PutOptions): Promise<void> {
   const key = keyArgument(text, options);
+  const { bytes, contentType } = await givenContent(terminal, value, options, 'put');
+  const { revision } = await withClient(options, (client) =>
+    client.putRaw(key, bytes, { contentType, ...writeOptions(options) }),
+  );
+  await writeRecord(terminal, options.output, { revision }, key);
+}
+
+export async function givenContent(
+  terminal: Terminal,
+  value: string | undefined,
+  options: ValueOptions,
+  command: 'put' | 'append',
+): Promise<Pick<RawEntry, 'bytes' | 'contentType'>> {
   if (options.string && options.contentType !== undefined)
     throw new UsageError('--string and --content-type cannot be combined');
   if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
-  const given = Buffer.from(await givenBytes(terminal, 'value', value, options.file));
+  const given = Buffer.from(await givenBytes(terminal, command, value, options.file));
   const contentType = !options.contentType || isJsonType(options.contentType) ? JSON_TYPE : options.contentType;
   const bytes = contentType === JSON_TYPE ? jsonValueOf(given, options) : given;
   const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
@@ -289,10 +311,7 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
       `${notJsonText('value', problem, value)}. Use --string for a text, --content-type for other bytes`,
     );
   }
-  const { revision } = await withClient(options, (client) =>
-    client.putRaw(key, bytes, { contentType, ...writeOptions(options) }),
-  );
-  await writeRecord(terminal, options.output, { revision }, key);
+  return { bytes, contentType };
 }
 
 /** `argument` is undefined if the text comes from a file or standard input, where no shell has changed it. */
@@ -301,7 +320,7 @@ function notJsonText(what: 'value' | 'patch', problem: Error, argument: string |
 }
 
 /** JSON in UTF-8, from JSON or with `--string` from any text. */
-function jsonValueOf(given: Buffer, { string, file = '-' }: PutOptions): Buffer {
+function jsonValueOf(given: Buffer, { string, file = '-' }: ValueOptions): Buffer {
   // A string may have zero bytes, so only a byte order mark makes it UTF-16.
   const isPlainString = string && isUtf8(given) && (encodingOf(given)?.markBytes ?? 0) === 0;
   try {
@@ -323,7 +342,9 @@ async function runPatch(
   const bytes = await patchBytes(terminal, patch, options);
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(notJsonText('patch', problem, patch));
-  const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));
+  const { revision } = await withClient(options, (client) =>
+    client.patch(key, bytes, { ...writeOptions(options), ...(options.upsert && { upsert: true }) }),
+  );
   await writeRecord(terminal, options.output, { revision }, key);
 }
 
@@ -338,13 +359,14 @@ async function patchBytes(
 /** The value or patch from the command line, a file or standard input. */
 async function givenBytes(
   terminal: Terminal,
-  what: 'value' | 'patch',
+  command: 'put' | 'append' | 'patch',
   text: string | undefined,
   file: string | undefined,
 ): Promise<Uint8Array> {
+  const what = command === 'patch' ? 'patch' : 'value';
   if (text !== undefined && file !== undefined) throw new UsageError(`pass either a ${what} or --file, not both`);
   if (text === undefined && file === undefined && terminal.stdin.isTTY) {
-    const help = `see \`cairn ${what === 'value' ? 'put' : 'patch'} --help\``;
+    const help = `see \`cairn ${command} --help\``;
     throw new UsageError(`the ${what} is missing: pass it as an argument, with --file or on standard input; ${help}`);
   }
   return text === undefined ? await readAll(file ?? '-', terminal) : Buffer.from(text, 'utf8');

@@ -11,7 +11,7 @@ import type {
 } from '../../../client/index.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { parseTxn } from '../../../server/api/http/request/txn-json.js';
-import type { Compare, Txn, TxnOperation as Operation } from '../../../database/commands/command.js';
+import type { Compare, Put, Txn, TxnOperation as Operation } from '../../../database/commands/command.js';
 import { withClient } from '../../connect/connection.js';
 import {
   addConnectionOptions,
@@ -47,8 +47,8 @@ The file holds the JSON that POST /api/v1/kv/txn takes; - or no file is standard
 comparisons hold, the operations in "success" are carried out, otherwise those in "failure". All
 changes take effect together. Exit code 4 when a comparison does not hold.
 
-Operations: put, delete, get, patch, increment, touch.
-Comparisons: {"key","revision":7}, {"key","exists":false}, and
+Operations: put, delete, get, patch, increment, append, touch.
+Comparisons: {"key","revision":7}, {"key","exists":false}, {"key","filter":{"members":"ann"}}, and
 {"key","target":"value","op":">=","value":30}; also with the target revision, exists or path.
 For a range: {"prefix","unchangedSince":7}, or with "startKey" and "endKey" instead of "prefix".
 \`cairn count PREFIX -o json\` prints the revision at which it has read the range.
@@ -105,7 +105,7 @@ function compareOf(compare: Compare): TxnCompare | TxnRangeCompare {
   }
   const key = compare.key.bytes;
   if (compare.target === 'exists') return { key, exists: compare.exists };
-  if (compare.target === 'filter') throw new Error('send a comparison with a filter over HTTP');
+  if (compare.target === 'filter') return { key, filter: Buffer.from(compare.filter) };
   const { operator: op } = compare;
   if (compare.target === 'revision') return { key, op, revision: compare.revision };
   return { key, op, path: compare.path, value: compare.value };
@@ -114,21 +114,18 @@ function compareOf(compare: Compare): TxnCompare | TxnRangeCompare {
 function operationOf(operation: Operation): TxnOperation {
   const key = operation.key.bytes;
   switch (operation.kind) {
-    case 'put': {
-      const { ttlSeconds } = operation.expiry;
-      const put = { put: key, bytes: operation.value, contentType: 'application/json' };
-      return ttlSeconds === 0 ? put : { ...put, ttlSeconds };
-    }
+    case 'put':
+      return { put: key, ...contentOf(operation) };
+    case 'append':
+      return { append: Buffer.from(operation.put.key.bytes).toString(), counter: key, ...contentOf(operation.put) };
     case 'delete':
       return { delete: key };
     case 'get':
       return { get: key };
     case 'patch': {
-      const { patch: changes, expiry } = operation;
-      return expiry === null ? { patch: key, changes } : { patch: key, changes, ttlSeconds: expiry.ttlSeconds };
+      const { patch: changes, expiry, upsert } = operation;
+      return { patch: key, changes, ...(expiry && { ttlSeconds: expiry.ttlSeconds }), ...(upsert && { upsert }) };
     }
-    case 'append':
-      throw new Error('send an append over HTTP');
     case 'increment': {
       const { path, by, createParents = false, ttlSeconds } = operation;
       return { increment: key, path, by, createParents, ...(ttlSeconds !== undefined && { ttlSeconds }) };
@@ -136,12 +133,20 @@ function operationOf(operation: Operation): TxnOperation {
   }
 }
 
+function contentOf({ value, expiry: { ttlSeconds } }: Put): {
+  bytes: Uint8Array;
+  contentType: string;
+  ttlSeconds?: number;
+} {
+  return { bytes: value, contentType: 'application/json', ...(ttlSeconds !== 0 && { ttlSeconds }) };
+}
+
 /** Formats the result as the HTTP API does. */
 function answerJson({ succeeded, revision, results, failedCompare }: TxnAnswer<RawTxnResult>): string {
   const texts = results.map((result) => {
     if (result === null) return 'null';
     if (isEntry(result)) return jsonObject(entryMembers(result));
-    return jsonObject({ deleted: result.deleted?.toString(), revision: String(result.revision) });
+    return JSON.stringify(result, ['key', 'number', 'deleted', 'revision']);
   });
   return jsonObject({
     succeeded: String(succeeded),
@@ -155,7 +160,7 @@ function answerTable(operations: readonly Operation[], { results }: TxnAnswer<Ra
   const rows = results.map((result, i) => {
     const { kind, key } = operations[i]!;
     const [revision, found] = result === null ? ['', 'nothing'] : [String(result.revision), resultCell(result)];
-    return [kind, keyCell(key.bytes), revision, found];
+    return [kind, keyCell(result?.key === undefined ? key.bytes : Buffer.from(result.key)), revision, found];
   });
   return table(['OPERATION', 'KEY', 'REVISION', 'RESULT'], rows);
 }
@@ -165,10 +170,12 @@ function resultCell(result: RawTxnResult): string {
   return result.deleted === undefined ? 'written' : result.deleted ? 'deleted' : 'nothing to delete';
 }
 
-/** What `get`, `put` and `del` print with -o raw. An empty line for an absent key. */
+/** What `get`, `put`, `append` and `del` print with -o raw. An empty line for an absent key. */
 function rawLine(terminal: Terminal, result: RawTxnResult | null): Uint8Array {
   if (result === null) return Buffer.alloc(0);
-  return isEntry(result) ? rawValue(terminal, result) : Buffer.from(String(result.deleted ?? result.revision));
+  return isEntry(result)
+    ? rawValue(terminal, result)
+    : Buffer.from(String(result.number ?? result.deleted ?? result.revision));
 }
 
 function isEntry(result: RawTxnResult): result is RawTxnResult & RawEntry {

@@ -98,7 +98,7 @@ test('a mistake in a command, a request or a call changes nothing', async (t) =>
     '--filter {"n":2} --filter {"n":1}',
     '--if-unchanged-since 1',
   ];
-  const patches = ['{"$set":{"n":2}}', '7', '{}', '[{"op":"no"}]', 'b:1 {"n":2}'];
+  const patches = ['{"$mul":{"n":2}}', '7', '{}', '[{"op":"no"}]', 'b:1 {"n":2}'];
   for (const line of [
     ...filters.map((words) => `del --prefix b: ${words}`),
     ...patches.map((words) => `patch --prefix b: --filter {} ${words}`),

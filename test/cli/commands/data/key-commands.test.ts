@@ -87,9 +87,9 @@ test('incr spells an array position as a query does', async (t) => {
   assert.equal((await cairn('get k -o raw')).out, '{"loc":[6,{"hours":{"9":1}}]}\n');
 });
 
-test('a patch of one key that is a MongoDB update is refused', async (t) => {
+test('a merge patch of one key with a path or an inner operator is refused', async (t) => {
   const cairn = await nodeWith(t, { k: '{"a":{"b":0}}' });
-  for (const patch of ['{"$set":{"a":1}}', '{"a.b":1}', '{"n":{"$inc":1}}']) {
+  for (const patch of ['{"a.b":1}', '{"n":{"$inc":1}}']) {
     const { code, err } = await cairn(`patch k ${patch}`);
     assert.notEqual(code, 0);
     assert.match(err, /use a JSON patch/);

@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { CairnClient, PatchOptions, TxnRequest } from '../../src/client/index.js';
+import { runCli, type Ran } from '../cli/run-cli.js';
+import { WatchedNode } from '../server/node/watched-node.js';
+
+const node = await WatchedNode.shared();
+const cli = (line: string, input = ''): Promise<Ran> =>
+  runCli([...line.split(' '), '--endpoints', `127.0.0.1:${node.running.clientPort}`], input);
+const numbered = (prefix: string, number: number): string => prefix + String(number).padStart(16, '0');
+
+type Way = (cairn: CairnClient, key: string, update: object, options: Pick<PatchOptions, 'upsert'>) => Promise<unknown>;
+
+const WAYS: Record<string, Way> = {
+  patch: (cairn, key, update, options) => cairn.patch(key, update, options),
+  text: (cairn, key, update, options) => cairn.patch(key, Buffer.from(` ${JSON.stringify(update)}`), options),
+  txn: (cairn, key, changes, options) => cairn.txn({ success: [{ patch: key, changes, ...options }] }),
+  transaction: (cairn, key, update, options) => cairn.transaction((tx) => tx.patch(key, update, options)),
+};
+
+test('an update creates a key only with upsert, and upsert needs an update, in every way to send it', async (t) => {
+  const cairn = node.client(t);
+  const update = { $inc: { 'stats.joins': 1 }, $addToSet: { members: 'ann' }, $setOnInsert: { isNew: true } };
+  for (const [key, send] of Object.entries(WAYS)) {
+    await assert.rejects(send(cairn, key, update, {}), { code: 'key_not_found' }, key);
+    await assert.rejects(send(cairn, key, update, { upsert: false }), { code: 'key_not_found' }, key);
+    for (const upsert of [true, false])
+      await assert.rejects(send(cairn, key, { n: 1 }, { upsert }), /upsert needs an update/, key);
+    await send(cairn, key, update, { upsert: true });
+    await send(cairn, key, update, {});
+    await assert.rejects(send(cairn, key, { $inc: { members: 1 } }, {}), { name: 'PatchError' }, key);
+    assert.deepEqual((await cairn.get(key))!.value, { stats: { joins: 2 }, members: ['ann'], isNew: true }, key);
+  }
+});
+
+test('undefined in a removal is refused, and in $set it is left out as in any value', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('removal', { items: [{ id: 1 }] });
+  for (const update of [{ $pull: { items: { id: undefined } } }, { $unset: { items: undefined } }])
+    await assert.rejects(cairn.patch('removal', update), { name: 'TypeError', message: /found undefined/ });
+  await cairn.patch('removal', { $set: { a: undefined, at: new Date(0) }, $inc: { big: 2n ** 60n } });
+  const value = { items: [{ id: 1 }], at: '1970-01-01T00:00:00.000Z', big: 2n ** 60n };
+  assert.deepEqual((await cairn.get('removal'))!.value, value);
+});
+
+test('a transaction reads its own updates as the node then stores them', async (t) => {
+  const cairn = node.client(t);
+  const read = await cairn.transaction(async (tx) => {
+    tx.patch('own', { $push: { tags: { $each: ['a1', 'b', 'a2'] } }, $setOnInsert: { n: 5 } }, { upsert: true });
+    tx.patch('own', { $pull: { tags: { $regex: '^a' } }, $setOnInsert: { n: 9 } }, { upsert: true, ttlSeconds: 60 });
+    tx.patch('own', { $inc: { n: 1 } });
+    return (await tx.getRaw('own'))!;
+  });
+  const stored = (await cairn.getRaw('own'))!;
+  assert.deepEqual((await cairn.get('own'))!.value, { tags: ['b'], n: 6 });
+  assert.equal(Buffer.from(read.bytes).toString(), Buffer.from(stored.bytes).toString());
+  assert.ok(read.expiresAt !== undefined && stored.expiresAt !== undefined);
+  const missing = cairn.transaction((tx) => {
+    tx.patch('missing', { $set: { n: 1 } });
+    return tx.get('missing');
+  });
+  await assert.rejects(missing, { code: 'key_not_found', message: /upsert/ });
+});
+
+test('an update by a filter changes each key once for its run id, in the client and the command', async (t) => {
+  const cairn = node.client(t);
+  await cairn.batch([1, 2, 3].map((n) => ({ put: `many:${n}`, value: { n } })));
+  const change = { prefix: 'many:', filter: { n: { $gt: 1 } }, patch: { $inc: { 'a.b': 1 } } };
+  const { runId } = await cairn.patchMany({ ...change, dryRun: true });
+  for (let run = 0; run < 2; run++) await cairn.patchMany({ ...change, runId });
+  const { code, err } = await cli('patch --prefix many: --filter {} {$inc:{"a.b":1}} --yes');
+  assert.equal(code, 0, err);
+  assert.match(err, /--run-id/);
+  assert.equal((await cli('patch --prefix many: --filter {} {"$inc":{"a.b":1}} --yes --upsert')).code, 2);
+  const values = (await cairn.getMany<{ a: { b: number } }>(['many:1', 'many:2', 'many:3'])).map((each) => each!.value);
+  assert.deepEqual(
+    values.map(({ a }) => a.b),
+    [1, 2, 2],
+  );
+});
+
+test('appends that are not awaited get their numbers in the order of the calls', async (t) => {
+  const cairn = node.client(t);
+  const [prefix, counter] = ['log:{ä}:', 'last:{ä}'];
+  const values = Array.from({ length: 200 }, (_, i) => i + 1);
+  const results = await Promise.all(values.map((value) => cairn.append(prefix, value, { counter, ttlSeconds: 3600 })));
+  for (const [i, result] of results.entries()) {
+    const { value, revision, expiresAt } = (await cairn.get(result.key))!;
+    assert.deepEqual(result, { key: numbered(prefix, i + 1), number: value, revision });
+    assert.notEqual(expiresAt, undefined);
+  }
+  const { key } = await cairn.append(prefix, Uint8Array.of(255), { counter });
+  assert.equal((await cairn.getRaw(key))!.contentType, 'application/octet-stream');
+  await cairn.delete(counter);
+  await assert.rejects(cairn.append(prefix, 0, { counter }), { name: 'PatchError', message: /^the append to "log:/ });
+});
+
+test('deleteRange deletes exactly the appends that were called before it', async (t) => {
+  const cairn = node.client(t);
+  const prefix = 'gone:{1}:';
+  const appendAll = (): Promise<unknown>[] =>
+    Array.from({ length: 300 }, () => cairn.append(prefix, 1, { counter: 'kept:{1}' }));
+  await Promise.all([...appendAll(), cairn.deleteRange({ prefix }), ...appendAll()]);
+  const { items } = await cairn.rangePage({ prefix, limit: 1000 });
+  assert.deepEqual([items[0]?.key, items.length], [numbered(prefix, 301), 300]);
+});
+
+test('txn appends only if its filter matches, and a transaction names txn for an append', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('room:{7}', { members: ['ann'] });
+  const post = (members: string): TxnRequest => ({
+    compare: [{ key: 'room:{7}', filter: { members } }],
+    success: [{ append: 'room:{7}:m:', counter: 'room:{7}:last', value: { members } }],
+  });
+  assert.equal((await cairn.txn(post('bob'))).failedCompare, 0);
+  const { results, revision } = await cairn.txn(post('ann'));
+  assert.deepEqual(results, [{ key: numbered('room:{7}:m:', 1), number: 1, revision }]);
+  await assert.rejects(cairn.txn(post(undefined as unknown as string)), /compare\[0\]\.filter at \/members/);
+  await assert.rejects(
+    cairn.transaction((tx) => (tx as unknown as CairnClient).append('a', 1, { counter: 'b' })),
+    /Call txn/,
+  );
+});
+
+test('the commands patch, append and txn update and append', async () => {
+  assert.equal((await cli('patch c:{1} {"$push":{"members":"ann"}}')).code, 3);
+  assert.equal((await cli('patch c:{1} {"$push":{"members":"ann"}} --upsert')).err, '');
+  const { out } = await cli('append c:{1}: {"n":1.50} --counter last:{1} --ttl 1h');
+  assert.match(out, /^\{"key":"c:\{1\}:0{15}1","number":1,"revision":\d+\}\n$/);
+  assert.match((await cli(`get ${numbered('c:{1}:', 1)}`)).out, /"value":\{"n":1\.50\},.*expiresAt/);
+  assert.equal((await cli('append c:{1}: --string --counter last:{1} -o raw', 'Hi')).out, '2\n');
+  assert.equal((await cli('append c:{1}: 1')).code, 2);
+  const txn = (members: string): string =>
+    JSON.stringify({
+      compare: [{ key: 'c:{1}', filter: { members } }],
+      success: [
+        { op: 'append', prefix: 'c:{1}:', counter: 'last:{1}', value: 3, ttl: '1h' },
+        { op: 'patch', key: 'stats:{1}', patch: { $inc: { posts: 1 } }, upsert: true },
+      ],
+    });
+  assert.equal((await cli('txn', txn('bob'))).code, 4);
+  assert.match((await cli('txn', txn('ann'))).out, /"results":\[\{"key":"c:\{1\}:0{15}3","number":3,"revision":\d+\},/);
+  assert.match((await cli('txn -o table', txn('ann'))).out, /append +c:\{1\}:0{15}4 /);
+  assert.match((await cli('txn -o raw', txn('ann'))).out, /^5\n/);
+  assert.match((await cli(`get ${numbered('c:{1}:', 5)}`)).out, /expiresAt/);
+  assert.equal((await cli('get stats:{1} -o raw')).out, '{"posts":3}\n');
+});

@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { CairnClient, UpdateOperators } from '../../src/client/index.js';
+import { ScriptedCluster } from './scripted-cluster.js';
+
+interface Room {
+  title: string;
+  members: string[];
+}
+
+/** The compiler runs this test: the build fails if a valid line is rejected, or if an invalid line is accepted. */
+export function typedPatches<T extends object>(cairn: CairnClient, room: Room, some: Partial<T>, any: object): unknown {
+  const update: UpdateOperators = { $set: room, $push: { log: { $each: [1], $slice: -5 } }, $min: { at: new Date() } };
+  return [
+    [update, room, some, any, [], Buffer.from('{}')].map((patch) => cairn.patch('a', patch)),
+    cairn.patch('a', some),
+    cairn.patch('a', room),
+    cairn.patch('a', { $ref: '#/a', $set: null, title: 'Hi' }),
+    cairn.patch('a', { $set: some, $inc: { 'stats.joins': 1, big: 1n }, $unset: { note: '' } }),
+    cairn.patchMany({ prefix: 'a', filter: {}, patch: some }),
+    // @ts-expect-error The operator is misspelled.
+    cairn.patch('a', { $incr: { n: 1 } }),
+    // @ts-expect-error The second operator is misspelled.
+    cairn.transaction((tx) => tx.patch('a', { $set: { n: 1 }, $addtoset: { members: 'ann' } })),
+    // @ts-expect-error A string cannot be added.
+    cairn.patchMany({ prefix: 'a', filter: {}, patch: { $inc: { n: '1' } } }),
+    // @ts-expect-error There is no such operator.
+    { $rename: { a: 'b' } } satisfies UpdateOperators,
+  ];
+}
+
+test('a node of protocol 1.17 gets no update, no append and no filter, which it would misread', async () => {
+  const cluster = new ScriptedCluster();
+  const { client, scheduler, requests } = cluster;
+  cluster.versionMinor = 17;
+  const changes = { $set: { n: 1 } };
+  for (const call of [
+    () => client.patch('a', changes),
+    () => client.patchMany({ prefix: 'a', filter: {}, patch: changes }),
+    () => client.txn({ failure: [{ patch: 'a', changes }] }),
+    () => client.txn({ compare: [{ key: 'a', filter: {} }] }),
+    () => client.append('{a}:', 1, { counter: '{a}' }),
+  ] as (() => Promise<unknown>)[]) {
+    await assert.rejects(scheduler.run(call()), {
+      code: 'not_implemented',
+      outcome: 'not_executed',
+      message: /upgrade/,
+    });
+  }
+  assert.equal(requests.length, 0);
+  await scheduler.run(client.patch('a', { $ref: 'a', $set: null }));
+  await scheduler.run(client.txn({ compare: [{ key: 'a', exists: true }], success: [{ patch: 'a', changes: {} }] }));
+});
+
+test('an append goes to the leader of its counter', async () => {
+  const cluster = new ScriptedCluster();
+  cluster.leaders = [1, 2, 3, 1];
+  await cluster.warmUp();
+  const nodeOf = async (call: Promise<unknown>): Promise<string> => {
+    await cluster.scheduler.run(call);
+    return cluster.lastNode;
+  };
+  for (const tag of 'abcdefgh') {
+    const counter = `last:{${tag}}`;
+    const leader = await nodeOf(cluster.client.put(counter, 0));
+    assert.equal(await nodeOf(cluster.client.append(`log:{${tag}}:`, 1, { counter })), leader);
+  }
+});
