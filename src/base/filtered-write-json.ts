@@ -23,7 +23,7 @@ export interface FilteredWriteResult {
   readonly revision: number;
   /** Present if the response to a write or to a step was lost. `matched` and `changed` may then be too low. */
   readonly mayHaveChangedMore?: true;
-  /** Only a dry run of a JSON patch returns it. The runs that pass this id together patch a key at most once. */
+  /** Only a dry run of an update or a JSON patch returns it. The runs that pass this id together patch a key at most once. */
   readonly runId?: string;
 }
 

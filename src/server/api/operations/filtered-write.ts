@@ -66,7 +66,7 @@ const PATCH_MEMBERS = {
   runId: {
     ...string,
     description:
-      'the `runId` from a dry run of the same JSON patch; for 24 hours, a run that is repeated with this id ' +
+      'the `runId` from a dry run of the same update or JSON patch; for 24 hours, a run that is repeated with this id ' +
       'patches only the keys that it has not patched yet',
   },
 };
@@ -102,7 +102,7 @@ const STEP = object(
       ...boolean,
       description: 'true if the outcome of a write is unknown, so more keys may have changed than `changed` reports',
     },
-    runId: { ...string, description: 'only in the first response to a dry run of a JSON patch' },
+    runId: { ...string, description: 'only in the first response to a dry run of an update or a JSON patch' },
     cursor: string,
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
@@ -226,7 +226,7 @@ function checkRights(identity: Identity | null, { query }: FilteredWriteRequest)
 function responseText(request: FilteredWriteRequest, result: StepResult, random: Pick<Random, 'uint32'>): string {
   const { parameters, change, isDry, position } = request;
   const { next, unwritten: _unwritten, ...counts } = result;
-  const offersRunId = isDry && position === null && change.kind === 'patch' && change.format === 'json';
+  const offersRunId = isDry && position === null && change.kind === 'patch' && change.format !== 'merge';
   const step: FilteredWriteStepJson = {
     ...counts,
     ...(offersRunId && { runId: request.runId ?? newRunId(result.revision, request, random) }),
