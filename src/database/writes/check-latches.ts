@@ -1,7 +1,8 @@
 import { CairnError } from '../../base/errors.js';
+import { contains } from '../../base/key-ranges.js';
 import type { Clock } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
-import { appendsOf } from '../commands/append.js';
+import { appendsOf, numberedRangeOf } from '../commands/append.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
@@ -41,9 +42,7 @@ export class CheckLatches {
     // A put does not depend on the previous value, so puts share a latch.
     const isExclusive = workSpecOf(work).isLong;
     const wanted = new Map(held?.request.keys);
-    for (const key of keys) wanted.set(keyName(key), isExclusive);
-    // Another append would change this append's key, and so waste its check.
-    if (work.kind === 'txn') for (const { key } of appendsOf(work)) wanted.set(keyName(key.bytes), true);
+    for (const key of latchedKeys(work, keys)) wanted.set(keyName(key), isExclusive);
     if (held !== null && wanted.size === held.request.keys.size) return { request: held.request, acquired: null };
     this.release(held);
     return this.#latches.acquireFor(work, wanted, work.kind === 'step' ? work.maxWaitMs : this.#maxWaitMs);
@@ -52,6 +51,12 @@ export class CheckLatches {
   release(held: WriteLatches | null): void {
     if (held !== null) this.#latches.release(held.request);
   }
+}
+
+/** The key of an append changes while the append waits, so its counter is latched instead. */
+function latchedKeys(work: Work, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+  const appends = work.kind === 'txn' ? appendsOf(work) : [];
+  return keys.map((key) => appends.find((append) => contains(numberedRangeOf(append), key))?.key.bytes ?? key);
 }
 
 /** After `key_locked` the coordinator tries a transaction again. */

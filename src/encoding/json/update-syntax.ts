@@ -13,9 +13,9 @@ export interface UpdateSyntax {
   readonly remedy: string;
 }
 
-/** MongoDB's update operators. Other names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
+/** MongoDB's update operators, and their usual misspellings. Other names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
 const UPDATE_OPERATOR =
-  /^\$(?:set|setOnInsert|unset|inc|mul|min|max|bit|rename|currentDate|push|pop|pull|pullAll|addToSet)$/;
+  /^\$(?:set|setOnInsert|unset|incr?|mul|min|max|bit|rename|currentDate|push|pushAll|pop|pull|pullAll|addToSet)$/i;
 const OPERATOR = {
   found: 'an update operator',
   remedy:

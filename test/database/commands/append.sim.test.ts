@@ -1,0 +1,187 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { write } from '../../../sim/writing.js';
+import { CairnError } from '../../../src/base/errors.js';
+import type { KeyRange } from '../../../src/base/key-ranges.js';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
+import type { Answer, Outcome, Txn } from '../../../src/database/commands/command.js';
+import { TXN_SPEC } from '../../../src/database/commands/txn.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { JsonScanner } from '../../../src/encoding/codec/json-scan.js';
+import { parseTxn } from '../../../src/server/api/http/request/txn-json.js';
+import { answered, PARTITIONS, TxnWorld } from '../transactions/txn-world.js';
+
+const [PREFIX, COUNTER] = ['room:{7}:message:', 'room:{7}:last'];
+const APPEND = { op: 'append', prefix: PREFIX, counter: COUNTER, value: 'Hi' };
+
+function txnOfJson(json: object): Txn {
+  return parseTxn(new JsonScanner(), Buffer.from(JSON.stringify(json)), PARTITIONS);
+}
+
+function keyOf(number: number): string {
+  return PREFIX + String(number).padStart(16, '0');
+}
+
+function numberOf(outcome: Outcome): number {
+  return Number(Buffer.from((answered(outcome).results!.at(-1) as Answer).found!.value));
+}
+
+function assertFails(outcome: Outcome, code: string, message: RegExp): void {
+  assert.ok(outcome instanceof CairnError);
+  assert.equal(outcome.code, code);
+  assert.match(outcome.message, message);
+}
+
+class RoomWorld extends TxnWorld {
+  static async begun(t: TestContext, nodes: 1 | 3 = 1, version = HIGHEST_VERSION): Promise<RoomWorld> {
+    const world = new RoomWorld(1, nodes);
+    t.after(() => world.cluster.stopAll());
+    world.nodes[0]!.highestVersion = version;
+    await world.start();
+    return world;
+  }
+
+  send(json: object, node = 0, idempotencyKey = ''): Promise<Outcome> {
+    return write(this.serviceOf(this.nodes[node % this.nodes.length]!), withRetry(txnOfJson(json), idempotencyKey));
+  }
+
+  ask(...success: object[]): Promise<Outcome> {
+    return this.run(this.send({ success }));
+  }
+
+  values(...keys: string[]): Promise<unknown[]> {
+    return this.run(this.read(this.nodes[0]!, keys));
+  }
+
+  /** Afterwards every key must be fetched from disk. */
+  async restartWithTables(): Promise<void> {
+    const [host] = this.nodes;
+    await this.run(host!.running!.node.engine.flush());
+    this.cluster.kill(host!, 'exit');
+    await this.start();
+  }
+}
+
+test('Rule appends-have-no-gaps: 64 rivals on three nodes get the numbers in the order of their revisions', async (t) => {
+  const world = await RoomWorld.begun(t, 3);
+  const rivals = Array.from({ length: 64 }, (_, value) => world.send({ success: [{ ...APPEND, value }] }, value));
+  const outcomes = await world.run(Promise.all(rivals));
+  const inOrder = outcomes.map(answered).sort((a, b) => a.revision - b.revision);
+  assert.deepEqual(
+    inOrder.map(numberOf),
+    inOrder.map((_, i) => i + 1),
+  );
+  assert.deepEqual(
+    await world.values(...outcomes.map(numberOf).map(keyOf)),
+    outcomes.map((_, i) => i),
+  );
+});
+
+test('Rule appends-have-no-gaps: an append replaces no key, also if that key is on disk', async (t) => {
+  const world = await RoomWorld.begun(t);
+  assert.equal(numberOf(await world.ask(APPEND, { ...APPEND, value: 'second' })), 2);
+  await world.restartWithTables();
+  // The counter is in memory, so only the new key can make the leader wait for the disk.
+  answered(await world.ask({ op: 'put', key: COUNTER, value: 1 }));
+  const outcome = await world.ask({ op: 'put', key: 'room:{7}', value: 1 }, APPEND);
+  assertFails(outcome, 'patch_failed', /^success\[1\]: .*0002" exists.*is behind its keys/);
+  assert.deepEqual(await world.values(keyOf(2), COUNTER, 'room:{7}'), ['second', 1, null]);
+});
+
+test('a retry appends once, and gets its first number', async (t) => {
+  const world = await RoomWorld.begun(t, 3);
+  for (const node of [0, 1]) assert.equal(numberOf(await world.run(world.send({ success: [APPEND] }, node, 'id'))), 1);
+  assert.deepEqual(await world.values(COUNTER), [1]);
+});
+
+test('rivals whose values a worker checks against a schema all succeed', async (t) => {
+  const world = await RoomWorld.begun(t);
+  const slow = { items: { allOf: Array.from({ length: 450 }, () => ({ type: 'integer' })) } };
+  const { schemas } = world.nodes[0]!.running!.node;
+  await world.run(schemas.set({ prefix: PREFIX, mode: 'enforce', schema: JSON.stringify(slow) }));
+  const list = (first: number) => Array.from({ length: 500 }, (_, i) => first + i);
+  const rivals = Array.from({ length: 24 }, (_, i) => world.send({ success: [{ ...APPEND, value: list(i) }] }));
+  assert.equal(new Set((await world.run(Promise.all(rivals))).map(numberOf)).size, 24);
+  assertFails(await world.ask({ ...APPEND, value: ['x'] }), 'schema_violation', /^success\[0\]/);
+  assert.deepEqual(await world.values(COUNTER), [24]);
+});
+
+test('a counter that is no whole number fails the append, whose error does not quote it', async (t) => {
+  const world = await RoomWorld.begun(t);
+  for (const value of ['secret', -1, 1.5, Number.MAX_SAFE_INTEGER]) {
+    const outcome = await world.ask({ op: 'put', key: COUNTER, value }, APPEND);
+    assertFails(outcome, 'patch_failed', /"room:\{7\}:last" is not a whole number from 0 to 2\^53 - 2\. A counter/);
+  }
+});
+
+test('all keys of a transaction with an append need the same hash tag', async (t) => {
+  const world = await RoomWorld.begun(t);
+  for (const txn of [
+    { success: [{ ...APPEND, prefix: 'message:', counter: 'last' }] },
+    { success: [{ ...APPEND, prefix: 'room:{' }] },
+    { success: [{ op: 'get', key: 'room:{8}' }], failure: [APPEND] },
+    { compare: [{ key: 'room', exists: true }], success: [APPEND] },
+    { compare: [{ startKey: PREFIX, endKey: 's', unchangedSince: 1 }], success: [APPEND] },
+  ]) {
+    assertFails(await world.run(world.send(txn)), 'invalid_request', /need the same hash tag/);
+  }
+  const { revision } = answered(await world.ask(APPEND));
+  const guarded = { compare: [{ prefix: PREFIX, unchangedSince: revision }], success: [APPEND] };
+  assert.equal(numberOf(await world.run(world.send(guarded))), 2);
+  assert.equal(answered(await world.run(world.send(guarded))).succeeded, false);
+});
+
+test('an append needs the write right on its counter and on its whole prefix', () => {
+  const asked: string[] = [];
+  const text = (bytes: Uint8Array | null) => Buffer.from(bytes!).toString();
+  const user = {
+    keyRefusal: (right: string, key: Uint8Array) => (asked.push(`${right} ${text(key)}`), null),
+    rangeRefusal: (right: string, { startKey, endKey }: KeyRange) =>
+      new CairnError('forbidden', `${right} ${text(startKey)} ${text(endKey)}`),
+  };
+  const refusal = TXN_SPEC.rights(txnOfJson({ success: [APPEND] }), user);
+  assert.deepEqual([...asked, refusal?.message], [`write ${COUNTER}`, `write ${PREFIX} room:{7}:message;`]);
+});
+
+test('a filter is compared with the whole value, in any partition and on disk, and no missing value matches', async (t) => {
+  const world = await RoomWorld.begun(t);
+  const [room, other, missing] = world.keysApart(3) as [string, string, string];
+  answered(await world.ask({ op: 'put', key: room, value: { text: 'x'.repeat(2000), members: ['ann'] } }));
+  for (const op of [{ op: 'get' }, { op: 'put', value: 1 }]) {
+    for (const [key, filter, holds] of [
+      [room, { members: 'ann' }, true],
+      [room, { members: 'bob' }, false],
+      [missing, { members: { $ne: 'ann' } }, false],
+    ] as const) {
+      await world.restartWithTables();
+      const compare = [
+        { key: other, target: 'revision', op: '>=', value: 0 },
+        { key, filter },
+      ];
+      const outcome = await world.run(world.send({ compare, success: [{ ...op, key: other }] }));
+      assert.equal(answered(outcome).succeeded, holds, JSON.stringify([op, key, filter]));
+    }
+  }
+  for (const filter of [{ 'members.0': 'ann' }, { a: { $foo: 1 } }]) {
+    assertFails(await world.run(world.send({ compare: [{ key: room, filter }] })), 'invalid_query', /^compare\[0\]/);
+  }
+});
+
+test('Rule nothing-new-before-the-version: updates, appends and filters wait for the upgrade', async (t) => {
+  const world = await RoomWorld.begun(t, 3, LOWEST_VERSION);
+  const txns = [
+    { success: [APPEND] },
+    { success: [{ op: 'patch', key: 'a', patch: { $inc: { n: 1 } }, upsert: true }] },
+    { compare: [{ key: 'a', filter: {} }] },
+  ];
+  const commands = [...txns.map(txnOfJson), txnOfJson(txns[1]!).success[0] as Txn['success'][0] & { kind: 'patch' }];
+  const sendAll = () => world.run(Promise.all(commands.map((each) => write(world.serviceOf(world.nodes[1]!), each))));
+  for (const outcome of await sendAll()) assertFails(outcome, 'not_implemented', /21.*`cairn cluster upgrade`/);
+  world.cluster.kill(world.nodes[0]!, 'exit');
+  world.nodes[0]!.highestVersion = HIGHEST_VERSION;
+  await world.run(world.cluster.start(world.nodes[0]!));
+  await world.until('every partition has a leader', () => world.cluster.isWhole);
+  await world.run(world.nodes[1]!.running!.node.upgrade.run());
+  for (const outcome of await sendAll()) answered(outcome);
+  assert.deepEqual(await world.values('a'), [{ n: 2 }]);
+});
