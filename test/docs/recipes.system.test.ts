@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { execFile, spawnSync } from 'node:child_process';
 import { test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { CairnClient, type Page, type RangeItem } from '../../src/client/index.js';
 import { encodeAfter } from '../../src/encoding/codec/range-cursor.js';
@@ -11,26 +13,27 @@ const node = await WatchedNode.shared();
 await node.split(16);
 const guarded = await GuardedNode.guard(node);
 const PREFIXES =
-  'product: session: calls: email: user: booking: list: file: player: bands: event: order: outbox: job:'.split(' ');
+  'product: session: calls: email: user: show: team: recent: room: file: player: bands: order: outbox: job:'.split(' ');
 const token = await guarded.addUser('app', {
   allow: PREFIXES.map((prefix) => ({ prefix, rights: ['read', 'write'] })),
 });
 const adminToken = await guarded.tokenOf('root');
 let firstStart: Promise<unknown> | undefined;
-const CODE = Array.from(read('docs/guides/recipes.md').matchAll(/```ts\n(.*?)```/gs), ([, block]) => block!).join('\n');
+const NO_CURL = spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed';
+const PAGE = read('docs/guides/recipes.md');
+const CODE = Array.from(PAGE.matchAll(/```ts\n(.*?)```/gs), ([, block]) => block!).join('\n');
 
 /** What the examples define. */
 interface Recipes {
   products(url: URL): Promise<{ items: readonly RangeItem<number>[]; next: string | null; previous: string | null }>;
-  logIn(user: string): Promise<string>;
-  userOf(id: string): Promise<unknown>;
+  post(room: string, text: string): Promise<{ number: number }>;
+  userOf(key: string): Promise<unknown>;
   isAllowed(user: string): Promise<boolean>;
   register(id: string, email: string): Promise<boolean>;
   changeAddress(id: string, email: string | null): Promise<boolean>;
   saveNote(id: string, name: string, text: string): Promise<{ succeeded: boolean }>;
   deleteUser(id: string): Promise<void>;
-  book(show: string, user: string, seats: number): Promise<boolean>;
-  append(key: string, item: unknown): Promise<unknown>;
+  book(key: string, guest: string): Promise<{ succeeded: boolean }>;
   addToSet(key: string, member: string): Promise<unknown>;
   removeFromSet(key: string, member: string): Promise<unknown>;
   rename(from: string, to: string): Promise<boolean>;
@@ -41,8 +44,6 @@ interface Recipes {
   addPoints(name: string, by: number): Promise<number>;
   topTen(): Promise<Page<RangeItem<unknown>>>;
   rankOf(score: number): Promise<number>;
-  record(event: object): Promise<unknown>;
-  latest(limit: number): Promise<Page<RangeItem<unknown>>>;
   enqueue(task: unknown): Promise<unknown>;
   work(run: (task: unknown) => Promise<void>): Promise<boolean>;
 }
@@ -89,11 +90,10 @@ test('the links of the pages lead through all products, forwards and backwards',
 
 test('using a session extends it, and an unknown session has no user', async (t) => {
   const { cairn, recipes } = await start(t);
-  const id = await recipes.logIn('ann');
-  await cairn.touch(`session:${id}`, { ttlSeconds: 600 });
-  const before = (await cairn.get(`session:${id}`))!.expiresAt!;
-  assert.deepEqual([await recipes.userOf(id), await recipes.userOf('none')], ['ann', undefined]);
-  assert.ok((await cairn.get(`session:${id}`))!.expiresAt! > before);
+  await cairn.put('session:a', 'ann', { ttlSeconds: 600 });
+  const before = (await cairn.get('session:a'))!.expiresAt!;
+  assert.deepEqual([await recipes.userOf('session:a'), await recipes.userOf('session:none')], ['ann', undefined]);
+  assert.ok((await cairn.get('session:a'))!.expiresAt! > before);
 });
 
 test('the rate limit allows 100 of 120 concurrent calls, and its counter expires', async (t) => {
@@ -148,25 +148,113 @@ test('a deleted user leaves no key, although notes are saved meanwhile', async (
   assert.deepEqual(left, ['user:gone2', 'email:gone2@example.com']);
 });
 
-for (const [layout, source] of [
-  ['with', CODE],
-  ['without', CODE.replace('{${show}}', '${show}')],
-] as const) {
-  test(`5 of 20 concurrent bookings get the 5 seats, ${layout} a hash tag`, async (t) => {
-    const { cairn, any } = await programs(t, source);
-    const booked = await Promise.all(upTo(20).map((i) => any().book(layout, `user${i}`, 5)));
-    const prefix = layout === 'with' ? 'booking:{with}:' : 'booking:without:';
-    assert.deepEqual([booked.filter(Boolean).length, (await cairn.count({ prefix })).count], [5, 5]);
-    assert.equal(await any().book(layout, `user${booked.indexOf(true)}`, 5), true);
-  });
+test('5 of 20 concurrent guests get the 5 seats, and none gets two', async (t) => {
+  const { cairn, any } = await programs(t);
+  await cairn.put('show:1', { free: 5 });
+  const results = await Promise.all(upTo(40).map((i) => any().book('show:1', `guest${i >> 1}`)));
+  const { free, guests } = (await cairn.get<{ free: number; guests: string[] }>('show:1'))!.value;
+  assert.deepEqual([results.filter(({ succeeded }) => succeeded).length, free, new Set(guests).size], [5, 0, 5]);
+});
+
+test('concurrent changes of a set lose nothing', async (t) => {
+  const { cairn, any } = await programs(t);
+  await Promise.all(upTo(40).map((i) => any().addToSet('team:a', `m${i % 10}`)));
+  await Promise.all(upTo(8).map((i) => any().removeFromSet('team:a', `m${i}`)));
+  assert.deepEqual((await cairn.get<{ members: string[] }>('team:a'))!.value.members.sort(), ['m8', 'm9']);
+});
+
+test('concurrent messages get numbers without gaps', async (t) => {
+  const { cairn, any } = await programs(t);
+  const posted = await Promise.all(upTo(40).map((i) => any().post('busy', `m${i}`)));
+  const log = Object.values(await entriesOf(cairn, 'room:{busy}:message:'));
+  assert.deepEqual(
+    posted.map(({ number }) => log[number - 1]),
+    upTo(40).map((i) => `m${i}`),
+  );
+});
+
+test('a removal from a set that is gone does not create its key', async (t) => {
+  const { cairn, recipes } = await start(t);
+  await recipes.removeFromSet('team:gone', 'ann');
+  assert.equal(await cairn.get('team:gone'), null);
+});
+
+/** The members of responses that the tests look at. */
+interface Printed {
+  readonly code?: string;
+  readonly value?: unknown;
+  readonly succeeded?: boolean;
+  readonly results?: readonly { readonly value?: unknown }[];
+  readonly items?: readonly { readonly key: string; readonly value: unknown }[];
 }
 
-test('concurrent additions to a list and to a set lose nothing', async (t) => {
-  const { cairn, any } = await programs(t);
-  await Promise.all(upTo(40).flatMap((i) => [any().append('list:a', i), any().addToSet('list:set', `m${i % 10}`)]));
-  await Promise.all(upTo(8).map((i) => any().removeFromSet('list:set', `m${i}`)));
-  const list = (await cairn.get<number[]>('list:a'))!.value.sort((a, b) => a - b);
-  assert.deepEqual([list, (await cairn.get('list:set'))!.value], [upTo(40), { m8: true, m9: true }]);
+/** The curl commands of a recipe, each as a function that runs it in a shell. */
+function commandsOf(heading: string): (() => Promise<Printed>)[] {
+  const block = new RegExp(`^## ${heading}\n.*?\`\`\`sh\n(.*?)\`\`\``, 'ms').exec(PAGE)![1]!;
+  const curl = 'curl --disable --silent --show-error --oauth2-bearer "$TOKEN"';
+  return block
+    .split(/^curl/m)
+    .slice(1)
+    .map((words) => async () => {
+      const line = curl + words.replace('localhost:8080', `127.0.0.1:${node.running.httpPort}`);
+      const { stdout } = await promisify(execFile)('sh', ['-c', line], {
+        env: { PATH: process.env['PATH'], TOKEN: token },
+      });
+      return JSON.parse(stdout) as Printed;
+    });
+}
+
+test('curl adds a member to a set once, and a removal creates no set', { skip: NO_CURL }, async (t) => {
+  const cairn = node.client(t, { token });
+  const [add, remove] = commandsOf('A set');
+  assert.equal((await remove!()).code, 'key_not_found');
+  await Promise.all([add!(), add!()]);
+  assert.deepEqual((await cairn.get('team:7'))!.value, { members: ['ann'] });
+  await remove!();
+  assert.deepEqual((await cairn.get('team:7'))!.value, { members: [] });
+});
+
+test('curl creates a list, and keeps its last 100 items', { skip: NO_CURL }, async (t) => {
+  const cairn = node.client(t, { token });
+  const [push] = commandsOf('A capped list');
+  await push!();
+  assert.deepEqual((await cairn.get('recent:ann'))!.value, { items: ['tea'] });
+  await cairn.put('recent:ann', { items: upTo(100) });
+  await push!();
+  assert.deepEqual((await cairn.get('recent:ann'))!.value, { items: [...upTo(100).slice(1), 'tea'] });
+});
+
+test('curl appends the messages of a member, and reads the newest first', { skip: NO_CURL }, async () => {
+  const [create, post, latest] = commandsOf('A log of messages');
+  assert.equal((await post!()).succeeded, false);
+  await create!();
+  await Promise.all(upTo(3).map(() => post!()));
+  assert.deepEqual(
+    (await latest!()).items!.map(({ key, value }) => [key, value]),
+    [3, 2, 1].map((number) => [`room:{7}:message:000000000000000${number}`, 'Hi']),
+  );
+});
+
+test('curl counts calls in a minute that later calls do not extend', { skip: NO_CURL }, async (t) => {
+  const cairn = node.client(t, { token });
+  const [count] = commandsOf('A rate limit');
+  assert.equal((await count!()).results![0]!.value, 1);
+  const { expiresAt } = (await cairn.get('calls:bob'))!;
+  assert.ok(expiresAt);
+  assert.equal((await count!()).results![0]!.value, 2);
+  assert.deepEqual((await cairn.get('calls:bob'))!.expiresAt, expiresAt);
+});
+
+test('curl extends and returns a session, and does not create an unknown one', { skip: NO_CURL }, async (t) => {
+  const cairn = node.client(t, { token });
+  const [logIn, use] = commandsOf('Sessions');
+  assert.equal((await use!()).code, 'key_not_found');
+  await logIn!();
+  assert.ok((await cairn.get('session:5f1c'))!.expiresAt);
+  await cairn.touch('session:5f1c', { ttlSeconds: 600 });
+  const before = (await cairn.get('session:5f1c'))!.expiresAt!;
+  assert.equal((await use!()).value, 'ann');
+  assert.ok((await cairn.get('session:5f1c'))!.expiresAt! > before);
 });
 
 test('one of several renames wins, and keeps the text, the content type and the expiry', async (t) => {
@@ -223,15 +311,6 @@ test('the leaderboard has the ten highest scores, and the rank of a score', asyn
     upTo(10).map((i) => ({ score: 22 - 2 * i })),
   );
   assert.equal(await recipes.rankOf(18), 3);
-});
-
-test('the latest events come newest first', async (t) => {
-  const { recipes } = await start(t, CODE.replace('new Date()', 'new Date(event.at)'));
-  for (const at of [999, 1000, 5, 86_400_000]) await recipes.record({ at });
-  assert.deepEqual(
-    (await recipes.latest(3)).items.map(({ value }) => value),
-    [{ at: 86_400_000 }, { at: 1000 }, { at: 999 }],
-  );
 });
 
 /** Four workers empty a queue. Checks that each job runs once. */
