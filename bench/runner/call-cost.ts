@@ -8,6 +8,7 @@ export async function microsecondsPerCall(
   processes: readonly Child[],
   call: () => Promise<unknown>,
   seconds: number,
+  inFlight = CALLS_IN_FLIGHT,
 ): Promise<number[]> {
   const beforeMs = processes.map((child) => child.cpuMs());
   if (Number.isNaN(beforeMs[0])) throw new Unavailable('CPU time is read from /proc, which is not here');
@@ -16,6 +17,6 @@ export async function microsecondsPerCall(
   const callUntilEnd = async (): Promise<void> => {
     for (; performance.now() < endMs; calls++) await call();
   };
-  await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, callUntilEnd));
+  await Promise.all(Array.from({ length: inFlight }, callUntilEnd));
   return processes.map((child, i) => ((child.cpuMs() - beforeMs[i]!) * 1000) / calls);
 }

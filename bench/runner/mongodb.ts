@@ -47,6 +47,10 @@ export function mongoRequest(command: Document): Buffer {
   return message;
 }
 
+export function mongoAnswer(answer: Buffer): Document {
+  return BSON.deserialize(answer.subarray(HEAD_BYTES));
+}
+
 export const MONGO_PROTOCOL: Protocol = {
   answerBytes: (begin) => (begin.length < 4 ? null : begin.readInt32LE(0)),
   // Only an answer with results has `cursor` as its first member. Its name follows a length and a type.

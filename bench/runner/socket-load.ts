@@ -16,6 +16,8 @@ export interface SocketLoad {
   /** They are sent in turn, again and again. */
   readonly requests: readonly Buffer[];
   readonly connections: number;
+  /** Returns the second request of a call that needs two, or null if this answer ends the call. */
+  readonly followUp?: (answer: Buffer) => Buffer | null;
 }
 
 export const HTTP_PROTOCOL: Protocol = {
@@ -30,15 +32,15 @@ export const HTTP_PROTOCOL: Protocol = {
   isSuccess: (answer) => answer.toString('latin1', 9, 12) === '200',
 };
 
-export function httpPost(path: string, body: unknown): Buffer {
+export function httpPost(path: string, body: unknown, method: 'POST' | 'PATCH' = 'POST'): Buffer {
   const text = JSON.stringify(body);
   const headers = `Host: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(text)}`;
-  return Buffer.from(`POST ${path} HTTP/1.1\r\n${headers}\r\n\r\n${text}`);
+  return Buffer.from(`${method} ${path} HTTP/1.1\r\n${headers}\r\n\r\n${text}`);
 }
 
 /** Answers a second in a closed loop. The requests under way at the end are waited for, and count. */
 export async function socketLoad(load: SocketLoad, seconds: number): Promise<number> {
-  const { port, protocol, requests, connections } = load;
+  const { port, protocol, requests, connections, followUp } = load;
   const start = performance.now();
   let sent = 0;
   const runConnection = async (): Promise<void> => {
@@ -51,9 +53,11 @@ export async function socketLoad(load: SocketLoad, seconds: number): Promise<num
       answer = answer === null ? chunk : Buffer.concat([answer, chunk]);
       if (answer.length < (protocol.answerBytes(answer) ?? Infinity)) continue;
       if (!protocol.isSuccess(answer)) throw new Error(`expected results, found ${answer.toString('utf8', 0, 1000)}`);
-      if (performance.now() - start >= seconds * 1000) return;
+      const second: Buffer | null = followUp?.(answer) ?? null;
       answer = null;
-      send();
+      if (second !== null) socket.write(second);
+      else if (performance.now() - start < seconds * 1000) send();
+      else return;
     }
     throw new Error(`the server at port ${port} closed a connection`);
   };

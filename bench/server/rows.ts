@@ -49,6 +49,8 @@ import { secureNodes } from './targets/secure-nodes.js';
 import { targets } from './targets/targets.js';
 import { threeNodes } from './three-nodes.js';
 import { transactions } from './transactions.js';
+import { busyRoom } from './updates/busy-room.js';
+import { updatesAgainstMongo } from './updates/against-mongodb.js';
 import { watch } from './watch.js';
 
 /** In the order in which they run. */
@@ -70,6 +72,7 @@ export const rows: readonly Row[] = [
   importExport,
   longScans,
   againstMongo,
+  updatesAgainstMongo,
   indexedPut,
   besideScan,
   sharedIndex,
@@ -82,6 +85,7 @@ export const rows: readonly Row[] = [
   clientBalance,
   ...transactions,
   busyTransactions,
+  busyRoom,
   rangeTransactions,
   ...etcdCalls,
   ...kubernetes,
