@@ -189,6 +189,12 @@ const SELECTION: Rules<SelectionOptions> = {
   timeout: numberRule('seconds above 0', (value) => value > 0 && value < Infinity),
   onWarning: FUNCTION,
 };
+/** The protocol cannot tell an empty list from none, so the client has to refuse it. */
+const FIELDS: Rule = {
+  expected: 'an array of at least one path, such as ["name", "address.city"]',
+  isType: isListOfText,
+  isUsable: (value: readonly string[]) => value.length > 0,
+};
 const QUERY: Rules<Omit<QueryOptions, 'limit' | 'pageItems'>> = {
   ...SELECTION,
   sort: { expected: 'an array of paths, such as ["-createdAt"]', isType: isListOfText, isUsable: any },
@@ -219,7 +225,7 @@ const isPem = (value: unknown): boolean => value === undefined || isText(value) 
 /** The options of each kind of call. */
 export const CALL_OPTIONS = {
   call: CALL,
-  read: { ...READ, onStaleness: FUNCTION } satisfies Rules<GetOptions>,
+  read: { ...READ, onStaleness: FUNCTION, fields: FIELDS } satisfies Rules<GetOptions>,
   write: WRITE,
   put: { ...WRITE, ...EXPIRY } satisfies Rules<PutOptions>,
   patch: { ...WRITE, ...PATCH } satisfies Rules<PatchOptions>,
@@ -227,7 +233,7 @@ export const CALL_OPTIONS = {
   touch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<TouchOptions>,
   increment: { ...CALL, ...INCREMENT } satisfies Rules<IncrementOptions>,
   putRaw: { ...WRITE, ...EXPIRY, contentType: CONTENT_TYPE } satisfies Rules<PutRawOptions>,
-  range: { ...READ, ...RANGE } satisfies Rules<RangeOptions>,
+  range: { ...READ, ...RANGE, fields: FIELDS } satisfies Rules<RangeOptions>,
   list: {
     ...READ,
     prefix: KEY,
@@ -239,7 +245,7 @@ export const CALL_OPTIONS = {
   count: { ...READ, ...KEYS, filter: FILTER } satisfies Rules<CountOptions & { filter: unknown }>,
   filteredCount: SELECTION,
   query: { ...QUERY, limit: wholeNumber(0), pageItems: wholeNumber(1, 10_000) } satisfies Rules<QueryOptions>,
-  rangePage: { ...READ, ...KEYS, reverse: FLAG, ...PAGE } satisfies Rules<RangePageOptions>,
+  rangePage: { ...READ, ...KEYS, reverse: FLAG, ...PAGE, fields: FIELDS } satisfies Rules<RangePageOptions>,
   queryPage: { ...QUERY, ...PAGE } satisfies Rules<QueryPageOptions>,
   aggregate: {
     ...SELECTION,
@@ -278,6 +284,7 @@ export const CALL_OPTIONS = {
     progress: FLAG,
     progressSeconds: wholeNumber(1, MAX_PROGRESS_SECONDS),
     onOutage: FUNCTION,
+    fields: FIELDS,
     filter: FILTER,
   } satisfies Rules<FilteredWatchOptions>,
   batch: { ...CALL, atomic: FLAG } satisfies Rules<BatchOptions>,

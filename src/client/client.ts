@@ -13,6 +13,7 @@ import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-o
 import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE_FIELDS, type ConsistencyFields } from './consistency.js';
 import { append, increment } from './counters.js';
+import type { Channels } from './connection/pool.js';
 import { atCaller, HistoryGoneError, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
@@ -50,6 +51,7 @@ import type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  FieldsOptions,
   GetOptions,
   IncrementOptions,
   Key,
@@ -60,7 +62,6 @@ import type {
   PutRawOptions,
   RangeOptions,
   RangePageOptions,
-  ReadOptions,
   SchemaOptions,
   TouchOptions,
   TransactionOptions,
@@ -85,6 +86,7 @@ import type {
 } from './query-types.js';
 import type { Projected } from './typed-query.js';
 import { queryPage, rangePage } from './pages.js';
+import { checkNodeProjects, wireFieldsOf } from './projected-fields.js';
 import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.js';
 import { versionOfKey } from './pending-writes.js';
 import { deleteRange } from './range-deletion.js';
@@ -147,6 +149,8 @@ export class BinaryClient {
     CALLS_OF.set(this, this.#calls);
   }
 
+  /** With `fields` the value has only the listed members, so every member of `T` becomes optional. */
+  get<T = unknown>(key: Key, options: GetOptions & Required<FieldsOptions>): Promise<Entry<Projected<T>> | null>;
   /**
    * Returns the entry of a key, or null if the key does not exist. A JSON value is parsed, and an integer that a number
    * would change becomes a bigint. A value of another content type is returned as a Uint8Array.
@@ -154,7 +158,8 @@ export class BinaryClient {
    * @example
    * const entry = await cairn.get<User>('user:1'); // { value: { name: 'Ada' }, revision: ... }
    */
-  async get<T = unknown>(key: Key, options: GetOptions = NO_OPTIONS): Promise<Entry<T> | null> {
+  get<T = unknown>(key: Key, options?: GetOptions): Promise<Entry<T> | null>;
+  async get<T>(key: Key, options: GetOptions = NO_OPTIONS): Promise<Entry<T> | null> {
     return await this.#get(key, options, parsedEntryOf<T>);
   }
 
@@ -169,9 +174,11 @@ export class BinaryClient {
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
     if (consistency !== LINEARIZABLE_FIELDS) {
+      // A stale read needs no leader: the connected node answers it.
+      const { pool } = this.#calls;
       const { onStaleness } = options;
-      if (onStaleness === undefined) return this.#getStale(keyBytes, options, consistency, decode);
-      return this.#getStale(keyBytes, options, consistency, (response) => ({
+      if (onStaleness === undefined) return this.#getFrom(pool, keyBytes, options, consistency, decode);
+      return this.#getFrom(pool, keyBytes, options, consistency, (response) => ({
         entry: decode(response),
         stalenessMs: response.get?.stalenessMs ?? 0,
       })).then(({ entry, stalenessMs }) => {
@@ -179,30 +186,36 @@ export class BinaryClient {
         return entry;
       });
     }
-    return this.#calls.unary(options, at === 0 ? this.#calls.routeOfGet(keyBytes) : this.#calls.routeTo(keyBytes), {
-      isRead: true,
-      encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
-      decode,
-    });
+    const route = at === 0 ? this.#calls.routeOfGet(keyBytes) : this.#calls.routeTo(keyBytes);
+    if (at !== 0 || options.fields !== undefined) return this.#getFrom(route, keyBytes, options, consistency, decode);
+    return this.#calls.unary(options, route, { isRead: true, encode: (id) => encodeGet(id, keyBytes), decode });
   }
 
-  /** A stale read needs no leader: the connected node answers it. */
-  #getStale<T>(
+  /** Sends a get that has more than its key. */
+  #getFrom<T>(
+    route: Channels,
     key: Uint8Array,
-    options: ReadOptions,
+    options: GetOptions,
     consistency: ConsistencyFields,
     decode: (response: ResponseFields) => T,
   ): Promise<T> {
-    const { at = 0 } = options;
-    return this.#calls.unary(options, this.#calls.pool, {
+    const get = { key, at: options.at ?? 0, ...consistency, ...wireFieldsOf(options) };
+    return this.#calls.unary(options, route, {
       isRead: true,
-      encode: (id) => encodeRequestFrame({ id, get: { key, at, ...consistency } }),
+      check: (channel) => checkNodeProjects(get, channel),
+      encode: (id) => encodeRequestFrame({ id, get }),
       decode,
     });
   }
 
+  /** With `fields` the values have only the listed members. */
+  getMany<T = unknown>(
+    keys: readonly Key[],
+    options: GetOptions & Required<FieldsOptions>,
+  ): Promise<(Entry<Projected<T>> | null)[]>;
   /** Reads many keys from one snapshot. The entries are in the order of `keys`, with null for a missing key. */
-  async getMany<T = unknown>(keys: readonly Key[], options: GetOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
+  getMany<T = unknown>(keys: readonly Key[], options?: GetOptions): Promise<(Entry<T> | null)[]>;
+  async getMany<T>(keys: readonly Key[], options: GetOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
     return (await this.#getMany(keys, options)).map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
 
@@ -222,12 +235,21 @@ export class BinaryClient {
 
   #readMany(
     keys: readonly Uint8Array[],
-    { everywhere = false, ...options }: ReadOptions & { everywhere?: boolean },
+    { everywhere = false, ...options }: GetOptions & { everywhere?: boolean },
   ): Promise<ReadEntries & { readonly stalenessMs: number }> {
-    const multiGet = { keys: [...keys], at: options.at ?? 0, everywhere, ...this.#calls.consistency.fieldsOf(options) };
+    const multiGet = {
+      keys: [...keys],
+      at: options.at ?? 0,
+      everywhere,
+      ...this.#calls.consistency.fieldsOf(options),
+      ...wireFieldsOf(options),
+    };
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
-      check: () => checkKeyCount(keys.length),
+      check: (channel) => {
+        checkKeyCount(keys.length);
+        checkNodeProjects(multiGet, channel);
+      },
       encode: (id) => encodeRequestFrame({ id, multiGet }),
       decode: (response) => {
         const { revision, versions, stalenessMs } = wanted(response.multiGet, response);
@@ -419,13 +441,18 @@ export class BinaryClient {
     return sendTxn(this.#calls, txnRequestFields(request), options);
   }
 
+  /** With `fields` the values have only the listed members. */
+  range<T = unknown>(
+    options: RangeOptions & Required<FieldsOptions>,
+  ): AsyncGenerator<RangeItem<Projected<T>>, void, undefined>;
   /**
    * Yields the entries of a range from one snapshot, in the byte order of their keys. Leaving the loop ends the scan.
    *
    * @example
    * for await (const { key, value } of cairn.range({ prefix: 'user:', limit: 100 })) console.log(key, value);
    */
-  range<T = unknown>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
+  range<T = unknown>(options?: RangeOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
+  range<T>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     return mapItems(rangeItems(this.#calls, options, false), namedItem<T>);
   }
 
@@ -447,6 +474,8 @@ export class BinaryClient {
     );
   }
 
+  /** With `fields` the values have only the listed members. */
+  rangePage<T = unknown>(options: RangePageOptions & Required<FieldsOptions>): Promise<Page<RangeItem<Projected<T>>>>;
   /**
    * Returns one page of a range. The next page continues after the last item, and shows the data of that later time.
    *
@@ -454,7 +483,8 @@ export class BinaryClient {
    * @example
    * const { items, cursor } = await cairn.rangePage({ prefix: 'user:', limit: 20, after: url.searchParams.get('after') });
    */
-  async rangePage<T = unknown>(options: RangePageOptions = NO_OPTIONS): Promise<Page<RangeItem<T>>> {
+  rangePage<T = unknown>(options?: RangePageOptions): Promise<Page<RangeItem<T>>>;
+  async rangePage<T>(options: RangePageOptions = NO_OPTIONS): Promise<Page<RangeItem<T>>> {
     return await rangePage(this.#calls, options, parsedItem<T>);
   }
 
@@ -672,6 +702,14 @@ export class BinaryClient {
     return iterate(() => pagedVersions(this.#calls, bytesOf(key, 'key'), checkedCopy(options, CALL_OPTIONS.versions)));
   }
 
+  /** With `fields` the values have only the listed members. The filter sees the whole values. */
+  watch<T = unknown>(
+    options: FilteredWatchOptions & Required<FieldsOptions>,
+  ): AsyncGenerator<WithValue<FilteredWatchEvent<Projected<T>>, Projected<T>>, void, undefined>;
+  /** With `fields` the values have only the listed members. */
+  watch<T = unknown>(
+    options: WatchOptions & Required<FieldsOptions>,
+  ): AsyncGenerator<WithValue<WatchEvent<Projected<T>>, Projected<T>>, void, undefined>;
   /**
    * Watches the values that match a filter. A `leave` event reports that a value no longer matches.
    *

@@ -149,6 +149,7 @@ export type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  FieldsOptions,
   GetOptions,
   IncrementOptions,
   Key,

@@ -4,9 +4,13 @@ import { ClientError } from './errors.js';
 /** The minor version of the protocol that has updates, appends and comparisons with a filter. */
 const UPDATES_MINOR = 18;
 
+export function checkKnowsUpdates(channel: Channel): void {
+  requireMinor(channel, UPDATES_MINOR, 'updates, appends and comparisons with a filter');
+}
+
 /** An older node skips the fields that it does not know, so it would execute another request than the caller's. */
-export function checkKnowsUpdates({ server }: Channel): void {
-  if ((server.versionMinor ?? 0) >= UPDATES_MINOR) return;
-  const problem = 'the node is too old for updates, appends and comparisons with a filter';
+export function requireMinor({ server }: Channel, minor: number, feature: string): void {
+  if ((server.versionMinor ?? 0) >= minor) return;
+  const problem = `the node is too old for ${feature}`;
   throw new ClientError('not_implemented', `${problem}; upgrade all nodes, and finish the upgrade`, 'not_executed');
 }

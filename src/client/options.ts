@@ -98,7 +98,15 @@ export interface ReadOptions extends CallOptions, ConsistencyOptions {
   readonly at?: number;
 }
 
-export interface GetOptions extends ReadOptions {
+export interface FieldsOptions {
+  /**
+   * Up to 100 paths. Each JSON value then has only these members, and a raw value stays whole. Do not `put` such a value
+   * back, because the other members would be lost. Default: whole values.
+   */
+  readonly fields?: readonly string[];
+}
+
+export interface GetOptions extends ReadOptions, FieldsOptions {
   /** A stale read calls this before it returns, with an upper bound on its staleness, even if a key is absent. */
   readonly onStaleness?: (stalenessMs: number) => void;
 }
@@ -173,7 +181,7 @@ export interface CountOptions extends ReadOptions {
   readonly endKey?: Key;
 }
 
-export interface RangeOptions extends CountOptions {
+export interface RangeOptions extends CountOptions, FieldsOptions {
   readonly reverse?: boolean;
   readonly limit?: number;
   /** The maximum number of items that a node sends in one page. */
@@ -187,7 +195,7 @@ export interface PageOptions {
   readonly after?: string | null | undefined;
 }
 
-export interface RangePageOptions extends CountOptions, PageOptions {
+export interface RangePageOptions extends CountOptions, PageOptions, FieldsOptions {
   readonly reverse?: boolean;
 }
 
@@ -317,7 +325,7 @@ export type TxnOperation =
       readonly ttlSeconds?: number;
     };
 
-export interface WatchOptions extends CallOptions {
+export interface WatchOptions extends CallOptions, FieldsOptions {
   /** Watches one key. Give exactly one of `key`, `prefix`, or a range with `startKey` and `endKey`. */
   readonly key?: Key;
   /** One or several prefixes. An empty one stands for all keys. */

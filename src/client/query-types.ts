@@ -1,6 +1,6 @@
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.js';
-import type { CallOptions, ConsistencyOptions, PageOptions, WatchOptions } from './options.js';
+import type { CallOptions, ConsistencyOptions, FieldsOptions, PageOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
 import type { Patch } from './update-types.js';
 
@@ -32,7 +32,7 @@ export interface SelectionOptions extends CallOptions, ConsistencyOptions {
   readonly onWarning?: (warning: string) => void;
 }
 
-export interface QueryOptions extends SelectionOptions {
+export interface QueryOptions extends SelectionOptions, FieldsOptions {
   /** Up to 4 paths. A leading `-` means descending. Without it the order depends on the plan. */
   readonly sort?: readonly string[];
   /** The maximum number of items in total. Default: no limit. */
@@ -41,11 +41,6 @@ export interface QueryOptions extends SelectionOptions {
   readonly pageItems?: number;
   /** Yields the keys without their values. */
   readonly keysOnly?: boolean;
-  /**
-   * Up to 100 paths. Each value then has only these members. Do not `put` such a value back, because the other members
-   * would be lost. Default: whole values.
-   */
-  readonly fields?: readonly string[];
 }
 
 /** Without `sort`, the items are in key order. */

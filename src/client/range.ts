@@ -17,11 +17,12 @@ import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
 import { iterate } from './iteration.js';
 import { keyedResult } from './keyed-result.js';
 import type { CountOptions, ListOptions, RangeOptions } from './options.js';
+import { checkNodeProjects, wireFieldsOf, type WireFields } from './projected-fields.js';
 import type { ListEntry, RawRangeItem } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
 import type { CallLimits } from './unary-call.js';
 
-export interface RangeRequest extends ConsistencyFields {
+export interface RangeRequest extends ConsistencyFields, WireFields {
   readonly startKey: Uint8Array;
   readonly endKey: Uint8Array | null;
   readonly reverse: boolean;
@@ -141,6 +142,7 @@ export function pagesOf(
     at: options.at ?? 0,
     limit: options.limit ?? 0,
     pageItems: options.pageItems ?? 0,
+    ...wireFieldsOf(options),
     ...fields,
   };
   const { consistency, minRevision } = options;
@@ -254,6 +256,7 @@ function pagedRange(request: RangeRequest): PagedRequest<Page> {
   const credits = request.lines === true ? LINE_PAGES_AHEAD : PAGES_AHEAD;
   const range = { ...fields, ...grouping, startKey, credits };
   return {
+    check: (channel) => checkNodeProjects(range, channel),
     encode: (id) => encodeRequestFrame({ id, range: endKey === null ? range : { ...range, endKey } }),
     pageOf: ({ rangePage }) => rangePage,
     isLast: ({ done }) => done === true,

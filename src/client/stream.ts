@@ -77,6 +77,8 @@ export class PageLimit {
 
 /** A request that is answered by several pages. */
 export interface PagedRequest<Page> {
+  /** Throws a ClientError if this node can't take the request. */
+  check?(channel: Channel): void;
   encode(id: number): Uint8Array;
   pageOf(response: ResponseFields): Page | null | undefined;
   isLast(page: Page): boolean;
@@ -114,6 +116,7 @@ export class PageStream<Page> implements Call {
   }
 
   start(channel: Channel): void {
+    this.#request.check?.(channel);
     this.#id = channel.send(this);
     this.#channel = channel;
   }

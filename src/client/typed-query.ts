@@ -119,7 +119,7 @@ type FieldsOf<T> = { readonly fields?: never } | { readonly fields: readonly Fie
 /** A projection cannot select an array position, so a JSONPath is accepted only if it quotes a name. */
 type FieldOf<T> = MembersOf<ElementOf<T>>[0] | `/${string}` | `$${string}["${string}` | '';
 
-/** A value of type `T` from a query with `fields`. Any member may be missing, at any depth. */
+/** A value of type `T` from a read with `fields`. Any member may be missing, at any depth. */
 export type Projected<T> = unknown extends T
   ? T
   : T extends Scalar

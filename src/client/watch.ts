@@ -12,6 +12,7 @@ import { NO_BYTES, parsed, rangeItem, rawEntry, bytesOf } from './fields.js';
 import { filterText } from './filter-text.js';
 import { keyedResult } from './keyed-result.js';
 import type { WatchOptions } from './options.js';
+import { checkNodeProjects, wireFieldsOf, type WireFields } from './projected-fields.js';
 import type { FilteredWatchOptions } from './query-types.js';
 import { rangePages } from './range.js';
 import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
@@ -22,7 +23,7 @@ import { WatchOutage } from './watch-outage.js';
 type Part = NonNullable<ResponseFields['watch']>;
 type EventFields = NonNullable<Part['events']>[number];
 
-interface WatchRequest {
+interface WatchRequest extends WireFields {
   readonly ranges: readonly KeyRange[];
   /** 0: now. */
   readonly since: number;
@@ -82,6 +83,7 @@ export function watchOf(
     progressSeconds: options.progressSeconds ?? 1,
     consistency,
     onOutage: options.onOutage,
+    ...wireFieldsOf(options),
   };
   return requestEvents(request, calls.limitsOf(options), calls);
 }
@@ -137,7 +139,7 @@ async function* watchEvents(
 
 /** The entries of all ranges at one read timestamp, which it returns. */
 async function* state(
-  { ranges, keysOnly, consistency }: WatchRequest,
+  { ranges, keysOnly, consistency, fields }: WatchRequest,
   received: Received,
   limits: CallLimits,
   calls: Calls,
@@ -145,7 +147,8 @@ async function* state(
   let at = 0;
   for (const range of ranges) {
     const rest = { reverse: false, ...consistency, everywhere: at === 0 && ranges.length > 1, limit: 0, pageItems: 0 };
-    for await (const { revision, items } of rangePages({ ...range, ...rest, keysOnly, at }, limits, calls)) {
+    const request = { ...range, ...rest, keysOnly, at, ...(fields && { fields }) };
+    for await (const { revision, items } of rangePages(request, limits, calls)) {
       received.left ??= calls.pool.cluster.left;
       received.left.throwIfAborted();
       at = revision;
@@ -286,13 +289,12 @@ async function unlessAborted(work: Promise<void>, signal: AbortSignal | undefine
 }
 
 function pagedWatch(
-  { ranges, since, filter, previous, keysOnly, progressSeconds }: WatchRequest,
+  { ranges, since, filter, previous, keysOnly, progressSeconds, fields }: WatchRequest,
   stateFrom: Uint8Array | null,
   { timeline, lastChange }: Received,
 ): PagedRequest<Part> {
-  const fields = ranges.map(({ startKey, endKey }) => (endKey === null ? { startKey } : { startKey, endKey }));
   const watch = {
-    ranges: fields,
+    ranges: ranges.map(({ startKey, endKey }) => (endKey === null ? { startKey } : { startKey, endKey })),
     since,
     previous,
     keysOnly,
@@ -300,9 +302,11 @@ function pagedWatch(
     ...(progressSeconds > 1 && { progressSeconds }),
     ...(timeline !== '' && { timeline, lastChange }),
     ...(filter !== null && { filter }),
+    ...(fields && { fields }),
     ...(stateFrom !== null && { state: true, stateFrom }),
   };
   return {
+    check: (channel) => checkNodeProjects(watch, channel),
     encode: (id) => encodeRequestFrame({ id, watch }),
     pageOf: (response) => response.watch,
     isLast: () => false,

@@ -703,7 +703,10 @@ test('a connection that fails after the signal has aborted is no unhandled rejec
     const client = new BinaryClient({ endpoints: ['127.0.0.1:1'] }, { ...PORTS, network });
     t.after(() => client.close());
     const options = { prefix: 'a', signal: AbortSignal.abort(reason) };
-    const answer = call === 'count' ? client.count(options) : client[call](options).next();
+    const answer =
+      call === 'count'
+        ? client.count(options)
+        : (call === 'range' ? client.range(options) : client[call](options)).next();
     assert.equal(await rejection(answer), reason, call);
     await tried;
     refuse();

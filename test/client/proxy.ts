@@ -6,12 +6,14 @@ import type { TestContext } from 'node:test';
 export async function proxy(
   t: TestContext,
   target: () => number,
-): Promise<{ port: number; cut(): void; connections(): number }> {
+): Promise<{ port: number; cut(): void; connections(): number; answeredBytes(): number }> {
   const sockets = new Set<net.Socket>();
   let accepted = 0;
+  let answeredBytes = 0;
   const server = net.createServer((socket) => {
     accepted++;
     const upstream = net.connect(target(), '127.0.0.1');
+    upstream.on('data', (chunk: Buffer) => (answeredBytes += chunk.length));
     for (const [one, other] of [
       [socket, upstream],
       [upstream, socket],
@@ -32,5 +34,10 @@ export async function proxy(
     cut();
     server.close();
   });
-  return { port: (server.address() as net.AddressInfo).port, cut, connections: () => accepted };
+  return {
+    port: (server.address() as net.AddressInfo).port,
+    cut,
+    connections: () => accepted,
+    answeredBytes: () => answeredBytes,
+  };
 }

@@ -32,6 +32,23 @@ async function scriptedNode(
 const HELLO = { hello: { magic: 0x4e52_4943, versionMajor: 1, nodeId: 'scripted' } };
 const NOBODY = '127.0.0.1:1';
 
+test('a read with fields is not sent to a node that would ignore them', async (t) => {
+  const endpoint = await scriptedNode(t, { hello: { ...HELLO.hello, versionMinor: 17 } });
+  const client = new CairnClient({ endpoints: [endpoint], routing: false });
+  t.after(() => client.close());
+  const fields = ['title'];
+  const reads = [
+    () => client.get('a', { fields }),
+    () => client.get('a', { fields, consistency: 'stale' }),
+    () => client.getMany(['a'], { fields }),
+    () => client.range({ fields }).next(),
+    () => client.rangePage({ fields }),
+    () => client.watch({ key: 'a', fields }).next(),
+    () => client.watch({ key: 'a', fields, initial: true }).next(),
+  ];
+  for (const read of reads) await assert.rejects(read, { code: 'not_implemented', message: /upgrade all nodes/ });
+});
+
 test('the client waits for the refusal of a node that has waited for a quorum, and does not ask again', async (t) => {
   const clock = new ManualClock();
   const { requestTimeoutMs } = loadConfig({ flags: {}, environment: {} });

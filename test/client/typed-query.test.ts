@@ -97,6 +97,26 @@ export async function readProjections(
   for await (const { value } of cairn.query<Order>(options)) use(value.total);
 }
 
+export async function readFields(cairn: CairnClient, use: (n: number) => void): Promise<void> {
+  const fields = ['status'];
+  use((await cairn.get<Order>('a', { at: 1 }))!.value.total);
+  // @ts-expect-error The member may be missing.
+  use((await cairn.get<Order>('a', { fields }))!.value.total);
+  // @ts-expect-error The member may be missing.
+  use((await cairn.getMany<Order>(['a'], { fields }))[0]!.value.total);
+  // @ts-expect-error The member may be missing.
+  use((await cairn.rangePage<Order>({ fields })).items[0]!.value.total);
+  // @ts-expect-error The member may be missing.
+  for await (const { value } of cairn.range<Order>({ fields })) use(value.total);
+  for await (const event of cairn.watch<Order>({ key: 'a', fields })) {
+    // @ts-expect-error The member may be missing.
+    if (event.type === 'put') use(event.value.total);
+  }
+  for await (const event of cairn.watch<Order>({ key: 'a', fields, filter: {} })) {
+    if (event.type === 'leave') use(event.previous?.total ?? 0);
+  }
+}
+
 test('a node accepts the filters that the compiler accepts', () => {
   const filters: Filter[] = [...valid, counter, untyped];
   for (const text of filters.map((filter) => filterText(filter)))

@@ -177,7 +177,7 @@ export class PageCollector implements Collects {
     if (this.#after !== null && rank.compare(this.#after, this.#keyDirection) <= 0) return true;
     if (!items.admits(rank)) return false;
     // The rank comes from the whole value, so the sort paths need not be among the projected paths.
-    items.add(rank, this.#projection === null ? item : projected(item, this.#projection), this.#request.keysOnly);
+    items.add(rank, this.#projection === null ? item : this.#projection.ofItem(item), this.#request.keysOnly);
     return items.admits(rank);
   }
 }
@@ -250,14 +250,6 @@ export class GroupCollector implements Collects {
     writer.utf8(behind);
     return writer.view();
   }
-}
-
-/** The result is valid until the projection is applied again. */
-function projected(item: ItemView, projection: Projection): ItemView {
-  const { key, keyStart, keyLength, revision, expiresAtMs, contentType } = item;
-  const json = projection.apply(item.bytes, item.start, item.start + item.length);
-  const bytes = json.room(0);
-  return { key, keyStart, keyLength, revision, expiresAtMs, contentType, bytes, start: 0, length: json.length };
 }
 
 /** Raw values never match. */

@@ -1,19 +1,23 @@
+import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { ItemView, VersionView } from '../../encoding/codec/versions.js';
 import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
+import type { Path } from '../../encoding/json/filter/path.js';
+import { Projection } from '../../encoding/json/query/projection.js';
 import type { SchedulerClock } from '../../ports/slice-scheduler.js';
+import { recordContentType, recordPayloadStart } from '../../storage/lsm/record.js';
 import { RecordView } from '../reads/record-view.js';
 import { keyOf, type Change, type ChangeKind } from './change.js';
 import { FilterJobs } from './filter-jobs.js';
 
 /**
- * Limits the total size of a node's distinct filters, counted in characters and pattern instructions. Each unit takes
- * up to 200 bytes after compilation.
+ * Limits the total size of a node's distinct filters and fields, counted in characters and pattern instructions. Each
+ * unit takes up to 200 bytes after compilation.
  */
 const MAX_FILTERS_SIZE = 2 << 20;
 
-/** The filters of a node's watches. Watches with the same filter text share one filter and its results. */
+/** The filters of a node's watches. Watches with the same filter text and fields share one filter and its results. */
 export class WatchFilters {
   readonly #filters = new Map<string, WatchFilter>();
   readonly #filterJobs: FilterJobs;
@@ -25,26 +29,36 @@ export class WatchFilters {
 
   /**
    * Throws `invalid_query`, `too_large` or `overloaded`. The caller calls `leave` on the result. `isAccepted` is that of
-   * `parseFilterText`.
+   * `parseFilterText`. `text` is null for a watch that has only fields.
    */
-  join(text: string, withPrevious: boolean, isAccepted = false): WatchFilter {
-    const name = `${withPrevious} ${isAccepted} ${text}`;
-    const filter = this.#filters.get(name) ?? this.#add(name, text, withPrevious, isAccepted);
+  join(text: string | null, withPrevious: boolean, isAccepted = false, fields?: readonly Path[]): WatchFilter {
+    // The order and the spelling of the paths do not change the result.
+    const paths = fields?.map(({ canonical }) => canonical).sort();
+    const name = JSON.stringify([withPrevious, isAccepted, text, paths]);
+    const filter = this.#filters.get(name) ?? this.#add(name, text, withPrevious, isAccepted, fields);
     filter.watches++;
     return filter;
   }
 
-  #add(name: string, text: string, withPrevious: boolean, isAccepted: boolean): WatchFilter {
-    const matcher = new Matcher(parseFilterText(text, isAccepted));
-    const size = text.length + matcher.instructions;
+  #add(
+    name: string,
+    text: string | null,
+    withPrevious: boolean,
+    isAccepted: boolean,
+    fields?: readonly Path[],
+  ): WatchFilter {
+    const matcher = text === null ? null : new Matcher(parseFilterText(text, isAccepted));
+    const fieldsSize = fields?.reduce((sum, { canonical }) => sum + canonical.length, 0) ?? 0;
+    const size = (text?.length ?? 0) + (matcher?.instructions ?? 0) + fieldsSize;
     if (this.#size + size > MAX_FILTERS_SIZE) {
-      const problem = `the filters of all watches on this node are limited to ${MAX_FILTERS_SIZE} characters`;
+      const problem = `the filters and fields of all watches on this node are limited to ${MAX_FILTERS_SIZE} characters`;
       throw new CairnError(
         'overloaded',
         `${problem}, and this watch would bring them to ${this.#size + size}; use another node, or retry later`,
       );
     }
-    const filter = new WatchFilter(matcher, withPrevious, this.#filterJobs, () => {
+    const projection = fields === undefined ? null : new Projection(fields);
+    const filter = new WatchFilter(matcher, projection, withPrevious, this.#filterJobs, () => {
       this.#filters.delete(name);
       this.#size -= size;
     });
@@ -54,20 +68,28 @@ export class WatchFilters {
   }
 }
 
-/** Selects what a watch delivers. Its calls reject with `query_too_slow`. */
+/** Selects what a watch delivers: first the values that match, and then their fields. Its calls reject with `query_too_slow`. */
 export class WatchFilter {
   watches = 0;
   /** The number of consecutive time quanta that this filter has used up (filter-jobs.ts). */
   fullQuanta = 0;
-  readonly #matcher: Matcher;
-  /** Whether the clients want the previous values, which the filter needs in any case. */
+  readonly #matcher: Matcher | null;
+  readonly #projection: Projection | null;
+  /** Whether the clients want the previous values, which the matcher needs in any case. */
   readonly #withPrevious: boolean;
   readonly #filterJobs: FilterJobs;
   readonly #onUnused: () => void;
   readonly #events = new WeakMap<readonly Change[], Promise<readonly Change[]>>();
 
-  constructor(matcher: Matcher, withPrevious: boolean, filterJobs: FilterJobs, onUnused: () => void) {
+  constructor(
+    matcher: Matcher | null,
+    projection: Projection | null,
+    withPrevious: boolean,
+    filterJobs: FilterJobs,
+    onUnused: () => void,
+  ) {
     this.#matcher = matcher;
+    this.#projection = projection;
     this.#withPrevious = withPrevious;
     this.#filterJobs = filterJobs;
     this.#onUnused = onUnused;
@@ -91,17 +113,25 @@ export class WatchFilter {
   items(items: readonly ItemView[]): Promise<readonly ItemView[]> {
     return this.#select(
       items,
-      (item) => (isMatch(this.#matcher, item) ? item : null),
+      (item) => this.#itemOf(item),
       ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
     );
   }
 
+  #itemOf(item: ItemView): ItemView | null {
+    if (this.#matcher !== null && !isMatch(this.#matcher, item)) return null;
+    if (this.#projection === null) return item;
+    const projected = this.#projection.ofItem(item);
+    // The next item overwrites the projection's output.
+    return projected === item ? item : { ...projected, bytes: copyBytes(projected.bytes, 0, projected.length) };
+  }
+
   #eventOf(change: Change): Change | null {
-    const kind = filteredKind(this.#matcher, change);
+    const kind = this.#matcher === null ? change.kind : filteredKind(this.#matcher, change);
     if (kind === null) return null;
-    if (this.#withPrevious) return { ...change, kind };
-    const { previous: _, ...event } = change;
-    return { ...event, kind };
+    const { previous: _, ...withoutPrevious } = change;
+    const event = { ...(this.#withPrevious ? change : withoutPrevious), kind };
+    return this.#projection === null ? event : projectedChange(event, this.#projection);
   }
 
   #select<T extends { readonly revision: number }>(
@@ -123,12 +153,29 @@ export class WatchFilter {
           reject(errorAtKey(error, key(each!), each!.revision));
         }
         // An idle filter must not keep a large value in memory.
-        this.#matcher.release();
+        this.#matcher?.release();
+        this.#projection?.release();
         return false;
       };
       this.#filterJobs.add({ filter: this, step });
     });
   }
+}
+
+/** Returns a change with a new record, which has the original header. The result refers to no whole JSON value. */
+function projectedChange(change: Change, projection: Projection): Change {
+  const { kind, bytes, keyLength, recordStart, recordLength } = change;
+  const previous = change.previous && { previous: projection.ofVersion(change.previous) };
+  if (kind === 'put' && recordContentType(bytes, recordStart) !== '') return { ...change, ...previous };
+  const parts = [keyOf(change)];
+  if (kind === 'put') {
+    const valueStart = recordPayloadStart(bytes, recordStart, recordLength);
+    const json = projection.apply(bytes, valueStart, recordStart + recordLength);
+    parts.push(bytes.subarray(recordStart, valueStart), json.view());
+  }
+  const copy = Buffer.concat(parts);
+  const record = { recordStart: keyLength, recordLength: copy.length - keyLength };
+  return { ...change, ...previous, bytes: copy, keyStart: 0, ...record };
 }
 
 const written = new RecordView();

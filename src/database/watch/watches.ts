@@ -12,6 +12,7 @@ import { ALL_KEYS, disjoint, without, type KeyRange } from '../../base/key-range
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Revision } from '../../base/times.js';
+import type { Path } from '../../encoding/json/filter/path.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock, Timer } from '../../ports/clock.js';
@@ -56,6 +57,8 @@ export interface WatchOptions {
   readonly withPrevious: boolean;
   /** The JSON text of a filter. The watch then follows the values that match it. */
   readonly filter?: string;
+  /** The watch delivers only these members of each JSON value. The filter sees the whole value. */
+  readonly fields?: readonly Path[] | undefined;
   /** The longest time between the progress events that are sent to the client. The default is 1. */
   readonly progressSeconds?: number;
   /**
@@ -229,12 +232,14 @@ export class Watches implements WatchHost {
     if (own.length === 0) throw invalidRequest('the range to watch is empty; its end must be after its start');
     // The filter of a consumer was checked when it was stored.
     const isAccepted = options.consumer !== undefined;
-    const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious, isAccepted);
+    const { filter: text = null, fields } = options;
+    const isPlain = text === null && fields === undefined;
+    const filter = isPlain ? null : this.#filters.join(text, withPrevious, isAccepted, fields);
     let topic: Topic | null = null;
     let state: StateScan | null = null;
     try {
       // Joining comes before the state scan, so that every change after the initial state is recorded.
-      topic = this.#join(own, withPrevious || filter !== null, options);
+      topic = this.#join(own, withPrevious || text !== null, options);
       if (options.isEtcd === true) return new Watch(this, topic, since, null);
       const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
       const { stored } = options;

@@ -4,6 +4,7 @@ import type { Timer } from '../../../src/ports/clock.js';
 import { SLICE_MS } from '../../../src/ports/slice.js';
 import type { Change } from '../../../src/database/watch/change.js';
 import { FilterJobs, type FilterJob } from '../../../src/database/watch/filter-jobs.js';
+import { parseReadFields } from '../../../src/encoding/json/query/parse-request.js';
 import { WatchFilters } from '../../../src/database/watch/watch-filters.js';
 
 /** Time passes only when a job says so, and a turn ends only when the test does. */
@@ -80,6 +81,19 @@ test('watches with the same filter get the same array of events for a list', asy
   assert.equal(events.length, 1);
   assert.equal(await filters.join('{"":1}', false).events(changes), events);
   assert.deepEqual(await filters.join('{"":2}', false).events(changes), []);
+});
+
+test('watches with the same fields get the same array of projected events, however they spell the paths', async () => {
+  const filters = new WatchFilters(new TurnClock());
+  const bytes = Buffer.from('k\u0000{"a":1,"b":2,"c":3}');
+  const place = { partition: 0, position: null, keyStart: 0, keyLength: 1, recordStart: 1 };
+  const changes: Change[] = [{ kind: 'put', revision: 5, bytes, ...place, recordLength: bytes.length - 1 }];
+  const eventsOf = (...fields: string[]): Promise<readonly Change[]> =>
+    filters.join(null, false, false, parseReadFields(fields)).events(changes);
+  const events = await eventsOf('a', 'c');
+  assert.equal(Buffer.from(events[0]!.bytes).toString(), 'k\u0000{"a":1,"c":3}');
+  assert.equal(await eventsOf('/c', 'a'), events);
+  assert.notEqual(await eventsOf('a'), events);
 });
 
 test('a put that ends the match of a value is a leave event', async () => {

@@ -8,7 +8,11 @@ import { entryLine, write, type Terminal } from '../../terminal/output.js';
 import { rawValue } from '../../terminal/raw-lines.js';
 import { printValueTable } from './value-table.js';
 
-export type GetOptions = PrintedKeyOptions & { readonly at?: Moment; readonly ttl?: true };
+export type GetOptions = PrintedKeyOptions & {
+  readonly at?: Moment;
+  readonly ttl?: true;
+  readonly fields?: readonly string[];
+};
 
 const MAX_NAMED_KEYS = 10;
 
@@ -17,9 +21,11 @@ export async function runGetMany(terminal: Terminal, texts: readonly string[], o
     throw new UsageError(`--ttl takes one key, not ${texts.length}. Without --ttl, the output has each expiry`);
   }
   const keys = texts.map((text) => keyArgument(text, options));
-  const entries = await withClient(options, async (client) =>
-    client.getManyRaw(keys, await resolveMoment(terminal, options.at, (at) => client.getManyRaw(keys, { at }))),
-  );
+  const projection = options.fields && { fields: options.fields };
+  const entries = await withClient(options, async (client) => {
+    const moment = await resolveMoment(terminal, options.at, (at) => client.getManyRaw(keys, { at, ...projection }));
+    return client.getManyRaw(keys, { ...moment, ...projection });
+  });
   const items = entries.flatMap((entry, i) => (entry === null ? [] : { ...entry, keyBytes: keys[i]! }));
   if (options.output === 'table') await printValueTable(terminal, items, { showsExpiry: true });
   else if (options.output === 'json') for (const item of items) await write(terminal, entryLine(item.keyBytes, item));

@@ -9,6 +9,7 @@ import { NotTextError, utf8Bytes } from '../../../platform/disk/user-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
+import { fieldsOption } from '../../input/fields-option.js';
 import { QUOTING_HINT, readAll, sourceName } from '../../input/input.js';
 import { momentOption, resolveMoment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyArgument, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
@@ -48,6 +49,7 @@ type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'> & 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
     .addOption(momentOption('--at', 'read the value as it was at an earlier time'))
+    .addOption(fieldsOption('ttl'))
     .addOption(
       new Option(
         '--ttl',
@@ -63,6 +65,7 @@ Examples:
   cairn get user:123                 {"key":"user:123","value":{"name":"John"},"revision":96839417856000}
   cairn get user:123 -o raw          {"name":"John"}
   cairn get user:1 user:2 -o table   a row for each key, a column for each member
+  cairn get user:123 --fields name,address.city   only these members
   cairn get user:123 --at 5m         as it was 5 minutes ago
   cairn get session:9 --ttl -o raw   3541
   cairn get flags --consistency stale   at a mirror, also while it is offline
@@ -250,9 +253,11 @@ function writeOptions(options: ConditionOptions & { readonly ttl?: number }): Pa
 
 async function runGet(terminal: Terminal, text: string, options: GetOptions): Promise<void> {
   const key = keyArgument(text, options);
-  const entry = await withClient(options, async (client) =>
-    client.getRaw(key, await resolveMoment(terminal, options.at, (at) => client.getRaw(key, { at }))),
-  );
+  const projection = options.fields && { fields: options.fields };
+  const entry = await withClient(options, async (client) => {
+    const moment = await resolveMoment(terminal, options.at, (at) => client.getRaw(key, { at, ...projection }));
+    return client.getRaw(key, { ...moment, ...projection });
+  });
   if (entry === null) throw new NotFoundError(`key_not_found: there is nothing under ${JSON.stringify(text)}`);
   if (options.ttl === true) await writeTtl(terminal, key, entry, options.output);
   else if (options.output === 'raw') {

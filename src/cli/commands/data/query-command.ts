@@ -1,7 +1,7 @@
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { rawQueryPage } from '../../../client/bulk.js';
-import { JSON_INSTEAD_OF_PATH } from '../../../encoding/json/query/path-habits.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
+import { fieldsOption } from '../../input/fields-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { repeated } from '../../input/repeated-flags.js';
 import type { Terminal } from '../../terminal/output.js';
@@ -25,14 +25,7 @@ export function defineQuery(query: Command, terminal: Terminal): void {
     )
     .option('--limit <count>', 'print at most this many items', wholeNumber(1))
     .addOption(new Option('--after <cursor>', AFTER_HELP).conflicts('explain'))
-    .addOption(
-      new Option(
-        '--fields <paths>',
-        'print only these members of each JSON value, such as name,address.city; may be repeated',
-      )
-        .argParser(addFields)
-        .conflicts('keysOnly'),
-    )
+    .addOption(fieldsOption('keysOnly'))
     .option('--keys-only', 'print only the keys, without their values');
   addSelectionOptions(query)
     .addHelpText(
@@ -51,16 +44,6 @@ Examples:
     )
     .action(run.bind(null, terminal));
   addOutputOption(addConnectionOptions(query));
-}
-
-/** A JSON pointer may have commas in its names, so only a comma before another pointer ends it. */
-function addFields(list: string, before: readonly string[] = []): string[] {
-  if (JSON_INSTEAD_OF_PATH.test(list)) throw new InvalidArgumentError('expected paths such as name,total, found JSON');
-  const paths = list.split(list.startsWith('/') ? /,(?=\/)/ : /\s*,\s*/);
-  // The empty path selects the whole value, which a stray comma must not do.
-  if (paths.length > 1 && paths.includes(''))
-    throw new InvalidArgumentError('expected a path on both sides of a comma');
-  return [...before, ...paths];
 }
 
 function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {

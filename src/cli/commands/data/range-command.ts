@@ -17,6 +17,7 @@ import {
 } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
+import { fieldsOption } from '../../input/fields-option.js';
 import { momentOption, resolveMoment, type Moment } from '../../input/moment-option.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { wholeNumber } from '../../input/numbers.js';
@@ -47,6 +48,7 @@ type Options = KeysOptions &
     readonly limit?: number;
     readonly after?: string;
     readonly reverse?: true;
+    readonly fields?: readonly string[];
     readonly keysOnly?: true;
   };
 
@@ -68,6 +70,7 @@ export function defineRange(range: Command, terminal: Terminal): void {
     .option('--limit <count>', 'print at most this many items', wholeNumber(1))
     .option('--after <cursor>', AFTER_HELP)
     .option('--reverse', 'print the keys in descending order')
+    .addOption(fieldsOption('keysOnly'))
     .option('--keys-only', 'print only the keys, without their values')
     .addHelpText(
       'after',
@@ -190,11 +193,12 @@ async function warnOfWildcard(
 }
 
 async function runRange(terminal: Terminal, prefix: string | undefined, options: Options): Promise<void> {
-  const { limit, after, reverse, keysOnly = false, output } = options;
+  const { limit, after, reverse, fields, keysOnly = false, output } = options;
   await withClient(options, async (client) => {
     const range: RangeOptions = {
       ...(await selectKeys(terminal, client, prefix, options)),
       ...(limit === undefined ? {} : { limit }),
+      ...(fields && { fields }),
       reverse: reverse ?? false,
     };
     if (after !== undefined) {

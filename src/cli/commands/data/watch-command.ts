@@ -14,6 +14,7 @@ import { warnOfFilter } from '../../input/path-warnings.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
+import { fieldsOption } from '../../input/fields-option.js';
 import { momentOption, pastMoment, revisionOf, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { seconds, wholeNumber } from '../../input/numbers.js';
@@ -41,6 +42,7 @@ type Options = PrintedKeyOptions & {
   readonly until?: Moment;
   readonly initial?: true;
   readonly previous?: true;
+  readonly fields?: readonly string[];
   readonly keysOnly?: true;
   readonly limit?: number;
   readonly progressSeconds?: number;
@@ -78,6 +80,7 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     )
     .addOption(new Option('--initial', 'print the current values of the keys before their changes').conflicts('since'))
     .addOption(new Option('--prev, --previous', 'also print the previous value of each key').conflicts('keysOnly'))
+    .addOption(fieldsOption('keysOnly'))
     .option('--keys-only', 'print only the keys, without their values')
     .option('--limit <count>', 'exit after printing this many events', wholeNumber(1))
     .addOption(
@@ -120,7 +123,7 @@ function requireStart({ since, initial }: Options, untilMs: number): void {
 }
 
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
-  const { key, limit = Infinity, progressSeconds = 1 } = options;
+  const { key, fields, limit = Infinity, progressSeconds = 1 } = options;
   if (!Number.isInteger(progressSeconds) || progressSeconds < 1 || progressSeconds > MAX_PROGRESS_SECONDS) {
     throw new UsageError(`--progress-seconds must be a whole number of seconds from 1 to ${MAX_PROGRESS_SECONDS}`);
   }
@@ -139,6 +142,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   const request: FilteredWatchOptions = {
     ...(key === undefined ? { prefix } : { key: keyArgument(key, options) }),
     filter,
+    ...(fields && { fields }),
     initial: options.initial ?? false,
     previous: options.previous ?? false,
     keysOnly: options.keysOnly ?? false,

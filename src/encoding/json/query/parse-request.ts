@@ -65,6 +65,11 @@ export function queryOf(members: RequestObject): QueryRequest {
   return { ...query, fields: parseFields(fields) };
 }
 
+/** Parses `fields` of a get, a range or a watch. As a member of a query, the list gets the same limits and errors. */
+export function parseReadFields(fields: readonly string[], keysOnly = false): readonly Path[] {
+  return parseQuery(Buffer.from(JSON.stringify({ prefix: '', fields, keysOnly }))).fields!;
+}
+
 /** Accepts null, because paging loops in many languages start with a null cursor. */
 function parseCursor(member: Member | undefined): string | null {
   return member === undefined || member.isNull ? null : member.string('the "cursor" of the previous page');

@@ -1,10 +1,11 @@
-// A query with `fields` returns only some members of each value. Parsing and serializing a value would be slow, and
+// A read with `fields` returns only some members of each value. Parsing and serializing a value would be slow, and
 // would round its numbers. So the paths form a tree, and a projection walks the value's bytes once: it copies the text
 // of the selected members, and skips all other members. It checks nothing, because stored JSON is valid.
 
 import { CLOSE_BRACKET, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../codec/json-scan.js';
-import { equalRanges } from '../../../base/bytes.js';
+import { copyBytes, equalRanges } from '../../../base/bytes.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
+import type { ItemView, StoredVersion } from '../../codec/versions.js';
 import type { Path } from '../filter/path.js';
 import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.js';
 import { bytesOfString, unescapeInto } from '../filter/strings.js';
@@ -46,7 +47,7 @@ class Field {
 /** Reduces JSON values to the members at some paths, like an inclusion projection of MongoDB. */
 export class Projection {
   readonly #root = new Field(new Uint8Array(0));
-  readonly #output = new ByteWriter(FIRST_OUTPUT_BYTES);
+  readonly #output = new ByteWriter(FIRST_OUTPUT_BYTES, FIRST_OUTPUT_BYTES);
   /** Holds an unescaped name. A name that is truncated here is still longer than every name in the tree. */
   readonly #name: Uint8Array;
   #objects = 0;
@@ -73,6 +74,26 @@ export class Projection {
     if (this.#root.isWhole || isContainer(bytes, at)) this.#writeValue(this.#root, bytes, at, end);
     else output.ascii('{}');
     return output;
+  }
+
+  /** The result is valid until the next call. A raw value stays whole, and an omitted value stays empty. */
+  ofItem(item: ItemView): ItemView {
+    const { key, keyStart, keyLength, revision, expiresAtMs, contentType } = item;
+    if (contentType !== '' || item.length === 0) return item;
+    const json = this.apply(item.bytes, item.start, item.start + item.length);
+    const bytes = json.room(0);
+    return { key, keyStart, keyLength, revision, expiresAtMs, contentType, bytes, start: 0, length: json.length };
+  }
+
+  /** The result owns its bytes. A raw value stays whole. */
+  ofVersion(version: StoredVersion | null): StoredVersion | null {
+    if (version === null || version.contentType !== '') return version;
+    return { ...version, value: copyBytes(this.apply(version.value, 0, version.value.length).view()) };
+  }
+
+  /** Drops the last value and its result, which an idle projection must not keep in memory. */
+  release(): void {
+    this.#output.reset();
   }
 
   /** Like the methods below, this method returns the offset after the value that begins at `start`. */

@@ -20,6 +20,7 @@ import {
 } from '../../../ports/response-memory.js';
 import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
 import { takeWithin } from '../budgeted-reads.js';
+import { projectedScan, requestedFields } from '../projected-reads.js';
 import type { TcpLimits } from './limits.js';
 import { ServerPageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.js';
 import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
@@ -78,18 +79,20 @@ export class RangeStream extends ServerPageStream<RangeOwner> {
       if (fields.lines && (fields.countOnly || fields.delimiter?.length)) {
         throw invalidRequest('a range request cannot combine the field "lines" with "count_only" or "delimiter"');
       }
+      const keysOnly = this.#countOnly || (fields.keysOnly ?? false);
+      const paths = requestedFields(fields, keysOnly);
       const scan: ScanOptions = {
         startKey: shortBound(fields.startKey ?? new Uint8Array(0)),
         endKey: fields.endKey ? shortBound(fields.endKey) : null,
         reverse: fields.reverse ?? false,
-        keysOnly: this.#countOnly || (fields.keysOnly ?? false),
+        keysOnly,
         ...(this.#countOnly && { countOnly: true }),
         ...(fields.delimiter?.length && { groups: { delimiter: fields.delimiter, from: fields.groupFrom ?? 0 } }),
-        ...(fields.lines && !fields.limit && !fields.pageItems && { lines: true }),
+        ...(fields.lines && !fields.limit && !fields.pageItems && paths === undefined && { lines: true }),
         expectedItems: Math.min(this.#remaining, this.#pageItems),
         ...options,
       };
-      this.#openScan = () => service.openScan(scan);
+      this.#openScan = async () => projectedScan(await service.openScan(scan), paths);
       this.#scan = await this.#openScan();
     });
   }

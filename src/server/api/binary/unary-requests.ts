@@ -4,6 +4,7 @@ import { CairnError } from '../../../base/errors.js';
 import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
 import type { Request, ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
+import type { Projection } from '../../../encoding/json/query/projection.js';
 import { answerFields } from '../../../database/commands/command-codec.js';
 import { primaryPartitionOf } from '../../../database/commands/command-table.js';
 import type { Answer, Command, Done, Outcome, Txn } from '../../../database/commands/command.js';
@@ -16,6 +17,7 @@ import type { RequestDetails } from '../../observability/request-details.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Recipient } from '../../../ports/response-memory.js';
 import { isLarge, sendLargeVersion, sendReadOnlyTxn } from '../budgeted-reads.js';
+import { projectedGet } from '../projected-reads.js';
 import {
   clientName,
   idempotent,
@@ -135,7 +137,13 @@ export class UnaryRequests {
   }
 
   /** Executes a get that may wait. Copies the key. */
-  get(sink: AnswerSink, id: number, bytes: Uint8Array, options: ReadOptions): void {
+  get(
+    sink: AnswerSink,
+    id: number,
+    bytes: Uint8Array,
+    options: ReadOptions,
+    projection: Projection | null = null,
+  ): void {
     const problem = keyLengthProblem(bytes.length);
     if (problem !== null) {
       sink.answerError(id, problem);
@@ -159,12 +167,12 @@ export class UnaryRequests {
       const answered = sendLargeVersion(
         sink,
         found,
-        () => this.service.get(key, read),
+        () => projectedGet(this.service.get(key, read), projection),
         (version, share) => sink.answerWithin(responseOf(version), share),
       );
       trackRead(sink, id, key.partition, answered);
     };
-    const reading = this.service.get(key, read);
+    const reading = projectedGet(this.service.get(key, read), projection);
     sink.began('read', key.partition);
     void reading.then(answer, (error: unknown) => failRead(sink, id, error));
   }

@@ -9,6 +9,7 @@ import type { Service } from '../../../database/service/service.js';
 import { bytesOfChange, memoryOf, type Change, type ChangeKind } from '../../../database/watch/change.js';
 import { RESERVED_PART_BYTES, type Watch } from '../../../database/watch/watch.js';
 import { SMALL_MESSAGE_BYTES } from '../../../ports/memory-budget.js';
+import { requestedFields } from '../projected-reads.js';
 import { ServerPageStream, type StreamOwner, type Workload } from './page-stream.js';
 import { checkBounds, NO_BYTES } from './requests.js';
 
@@ -90,6 +91,7 @@ export class WatchStream extends ServerPageStream<WatchOwner> {
         ...(timeline && { resumed: { timeline, lastChange: lastChange ?? 0 } }),
         withState: !this.#isLive,
         withPrevious: previous ?? false,
+        fields: requestedFields(fields, this.#keysOnly),
         progressSeconds: Math.min(fields.progressSeconds || 1, MAX_PROGRESS_SECONDS),
         ...(stateFrom?.length && { stateFrom: copyBytes(stateFrom) }),
         ...(typeof filter === 'string' && { filter }),

@@ -1,5 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
+import type { Projection } from '../../../encoding/json/query/projection.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { DiskRead } from '../../../database/reads/disk-read.js';
 import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.js';
@@ -21,6 +22,7 @@ import {
 import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
 import { NOT_STALE } from '../http/response/revision-head.js';
 import { keyTextOf, writeVersion } from '../http/response/version-answer.js';
+import { fieldsParameter, projectedGet, projectionOf, requestedFields } from '../projected-reads.js';
 import { ONE_KEY_REQUEST } from './binary-request.js';
 import {
   array,
@@ -29,6 +31,7 @@ import {
   CONSISTENCY,
   CURSOR,
   DATA_HEADERS,
+  FIELDS,
   IF_NONE_MATCH,
   inPath,
   json,
@@ -100,7 +103,7 @@ export const GET: Operation<'get'> = {
       right: 'keys',
       operationId: 'get',
       summary: 'Read a key, or list its versions',
-      parameters: [AT, CONSISTENCY, MIN_REVISION, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
+      parameters: [AT, CONSISTENCY, MIN_REVISION, FIELDS, WITH_VERSIONS, LIMIT, CURSOR, RAW, IF_NONE_MATCH],
       responses: {
         200: {
           description:
@@ -142,7 +145,12 @@ export const GET: Operation<'get'> = {
   request: {
     ...ONE_KEY_REQUEST,
     isForwarded: true,
-    handle: (sink, { id }, fields) => sink.get(id, fields.key ?? NO_BYTES, readOptionsOf(fields)),
+    handle(sink, { id }, fields) {
+      const projection = projectionOf(requestedFields(fields));
+      // Only the general path projects, so that the path for keys in memory stays short.
+      if (projection === null) sink.get(id, fields.key ?? NO_BYTES, readOptionsOf(fields));
+      else sink.requests.get(sink, id, fields.key ?? NO_BYTES, readOptionsOf(fields), projection);
+    },
   },
 };
 
@@ -167,15 +175,17 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
     let consistency = LINEARIZABLE;
     let isRaw = false;
     let at = 0;
+    let projection: Projection | null = null;
     if (query === STALE_QUERY) consistency = STALE;
     else if (query.size > 0) {
       if (isVersionsQuery(query)) return answerVersions(target, query);
       isRaw = booleanParameter(query, 'raw');
       consistency = consistencyOf(query);
       at = timestampParameter(query, target.context);
+      projection = projectionOf(fieldsParameter(query));
     }
     const parameters = { ifNoneMatch: headers.ifNoneMatch, consistency, isRaw };
-    if (at !== 0) return readLater(new Exchange(target), parameters, { at });
+    if (at !== 0 || projection !== null) return readLater(new Exchange(target), parameters, { at }, projection);
     // A request that has waited at the gate began too long ago to bound its staleness.
     const nowMs = target.isArriving === true ? target.startedMs : undefined;
     const outcome = withinBudget(service.tryGet(key.bytes, 0, key.length, consistency, nowMs), service, memory);
@@ -238,7 +248,12 @@ class HeldGet implements ConfirmationWaiter {
 }
 
 /** Reads the key in the context's decoder. The read may wait for the disk, for another node, or for memory. */
-function readLater(exchange: Exchange, parameters: GetParameters, { at, confirmation, diskRead }: ReadOptions): void {
+function readLater(
+  exchange: Exchange,
+  parameters: GetParameters,
+  { at, confirmation, diskRead }: ReadOptions,
+  projection: Projection | null = null,
+): void {
   const { ifNoneMatch, consistency, isRaw } = parameters;
   const { context, service } = exchange;
   const key = context.key.hashed(context.partitionCount);
@@ -257,11 +272,12 @@ function readLater(exchange: Exchange, parameters: GetParameters, { at, confirma
   const options: ReadOptions = isStale
     ? { at, confirmation, diskRead, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
     : { at, confirmation, diskRead, caller: exchange };
+  const read = (): Promise<StoredVersion | null> => projectedGet(service.get(key, options), projection);
   const answerWithinBudget = (version: StoredVersion | null): void => {
-    if (isLarge(version)) exchange.failOn(sendLargeVersion(exchange, version, () => service.get(key, options), answer));
+    if (isLarge(version)) exchange.failOn(sendLargeVersion(exchange, version, read, answer));
     else answer(version);
   };
-  service.get(key, options).then(answerWithinBudget, (error: unknown) => exchange.fail(error));
+  read().then(answerWithinBudget, (error: unknown) => exchange.fail(error));
 }
 
 function notFound(key: string, stalenessMs: number): CairnError {

@@ -3,6 +3,7 @@ import type { ResponseFields } from '../../../encoding/codec/client-protocol.js'
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
 import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
+import type { Projection } from '../../../encoding/json/query/projection.js';
 import { keyLengthProblem, tooManyKeys } from '../../../database/commands/write-limits.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.js';
@@ -24,10 +25,12 @@ import {
 } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { prefixed, throwIf } from '../problem.js';
+import { fieldsParameter, projectionOf, requestedFields } from '../projected-reads.js';
 import { NO_NAMES, type Session } from './binary-request.js';
 import {
   AT,
   CONSISTENCY,
+  FIELDS,
   item,
   keyList,
   LIST_HEADERS,
@@ -54,7 +57,7 @@ export const MULTI_GET: Operation<'multiGet'> = {
       right: 'keys',
       operationId: 'batchGet',
       summary: 'Read several keys',
-      parameters: [AT, CONSISTENCY, MIN_REVISION],
+      parameters: [AT, CONSISTENCY, MIN_REVISION, FIELDS],
       requestBody: keyList,
       responses: {
         200: ok('the values, all read from one snapshot', results({ oneOf: [item, { type: 'null' }] }), LIST_HEADERS),
@@ -72,12 +75,13 @@ export const MULTI_GET: Operation<'multiGet'> = {
     handle(session, { id }, fields) {
       const keys = fields.keys ?? [];
       const options = readOptionsOf(fields);
+      const projection = projectionOf(requestedFields(fields));
       for (const key of keys) throwIf(keyLengthProblem(key.length));
       const { maxBatchKeys, maxFrameBytes } = session.host.limits;
       if (keys.length > maxBatchKeys) throw tooManyKeys(keys.length, maxBatchKeys);
       session.detailsOf(id)?.noteKeys(keys, (key) => key);
       const answered = withResponseMemory(session, maxFrameBytes, (memory) =>
-        sendMany(session, id, keys, options, memory),
+        sendMany(session, id, keys, options, memory, projection),
       );
       trackRead(session, id, -1, answered);
     },
@@ -87,13 +91,15 @@ export const MULTI_GET: Operation<'multiGet'> = {
 function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Query): void {
   const at = timestampParameter(query, target.context);
   const consistency = consistencyOf(query);
+  const projection = projectionOf(fieldsParameter(query));
   receiveJson(target, (exchange, body) => {
     const { context } = exchange;
     const requested = readKeyList(context, body);
     for (const { key, error } of requested) if (error !== null) throw prefixed(`${JSON.stringify(clip(key))}: `, error);
     exchange.allowance?.charge(requested.length);
     exchange.details.noteKeys(requested, ({ key }) => key);
-    const attempt = (memory: ResponseMemory): Promise<void> => read(exchange, requested, at, consistency, memory);
+    const attempt = (memory: ResponseMemory): Promise<void> =>
+      read(exchange, requested, at, consistency, memory, projection);
     exchange.failOn(withResponseMemory(exchange, context.limits.maxBodyBytes, attempt));
   });
 }
@@ -105,6 +111,7 @@ async function read(
   at: number,
   consistency: Consistency,
   memory: ResponseMemory,
+  projection: Projection | null,
 ): Promise<void> {
   const { context } = exchange;
   const keys = requested.map(({ key }) => keyBytes(key));
@@ -120,7 +127,7 @@ async function read(
     writer.utf8(JSON.stringify(key));
     writer.ascii(':');
     if (next === versions.length) {
-      const result = await readChunk(exchange.service, keys, start, consistency, timestamp, memory);
+      const result = await readChunk(exchange.service, keys, start, consistency, timestamp, memory, projection);
       if (!exchange.isOpen) return;
       if (start === 0) stalenessMs = result.stalenessMs;
       start += READ_CHUNK_KEYS;
@@ -164,6 +171,7 @@ async function sendMany(
   keys: readonly Uint8Array[],
   options: ReadOptions,
   memory: ResponseMemory,
+  projection: Projection | null,
 ): Promise<void> {
   const { service, host } = session;
   const { maxFrameBytes } = host.limits;
@@ -173,7 +181,7 @@ async function sendMany(
   const details = session.detailsOf(id);
   const versions: NonNullable<ResponseFields['get']>[] = [];
   do {
-    const result = await readChunk(service, keys, versions.length, options, revision, memory);
+    const result = await readChunk(service, keys, versions.length, options, revision, memory, projection);
     if (versions.length === 0) stalenessMs = stalenessField(result.stalenessMs);
     revision = result.revision;
     for (const version of result.versions) {
@@ -195,9 +203,18 @@ function readChunk(
   options: Omit<ReadOptions, 'at'>,
   at: number,
   memory: ResponseMemory,
+  projection: Projection | null,
 ): Promise<MultiGetResult> {
   const isWhole = keys.length <= READ_CHUNK_KEYS;
   const chunk = isWhole ? keys : keys.slice(start, start + READ_CHUNK_KEYS);
   const read = { at, everywhere: options.everywhere === true || !isWhole, memory };
-  return service.multiGet(chunk, options.consistency === undefined ? read : { ...options, ...read });
+  const keptBytes = memory.bytes;
+  const reading = service.multiGet(chunk, options.consistency === undefined ? read : { ...options, ...read });
+  if (projection === null) return reading;
+  return reading.then((result) => {
+    const versions = result.versions.map((version) => projection.ofVersion(version));
+    // The whole values are dropped here, so the next chunk can use their memory.
+    memory.bytes = versions.reduce((sum, version) => sum + (version?.value.length ?? 0), keptBytes);
+    return { ...result, versions };
+  });
 }

@@ -110,6 +110,12 @@ export const MIN_REVISION = parameter(
     'any other cluster reads the latest data',
   revision,
 );
+export const FIELDS = parameter(
+  'fields',
+  'return only these members of each JSON value: up to 100 paths with commas between them, such as title,owner.name; ' +
+    'raw values are returned whole',
+  string,
+);
 export const LIMIT = parameter('limit', 'the maximum number of items in a page', {
   type: 'integer',
   minimum: 1,
@@ -166,7 +172,7 @@ export const WRITE_PROBLEMS: Schema = {
 export const REUSED = 'idempotency_key_reused: the Idempotency-Key was used for another request';
 export const KEY_REUSED = problem(REUSED);
 export const READ_PROBLEMS: Schema = {
-  400: problem('invalid_request, invalid_key'),
+  400: problem('invalid_request, invalid_key; for fields: invalid_query'),
   404: problem('key_not_found'),
   410: problem('history_gone: the revision is no longer retained; `minRevision` is the oldest available revision'),
   421: NOT_MIRRORED,

@@ -20,6 +20,7 @@ import { readRangeQuery, type RangeRequest } from '../http/request/range-query.j
 import type { AnswerTarget } from '../http/response/answer.js';
 import { CHUNK_BYTES, streamLines } from '../http/response/line-stream.js';
 import { RangePage } from '../http/response/range-page.js';
+import { projectedScan } from '../projected-reads.js';
 import { rangeNames } from './binary-request.js';
 import { connectionOperation } from './connection.js';
 import { answerFilteredCount } from './filtered-count.js';
@@ -30,6 +31,7 @@ import {
   boolean,
   CONSISTENCY,
   CURSOR,
+  FIELDS,
   integer,
   item,
   json,
@@ -72,7 +74,7 @@ export const RANGE: Operation<'range'> = {
       summary: 'Read or count a range of keys',
       description:
         'Reads the keys from `startKey` up to, but not including, `endKey`, in byte order and from one snapshot. ' +
-        'If the request has no parameters other than `at`, `consistency` and `minRevision`, ' +
+        'If the request has no parameters other than `at`, `consistency`, `minRevision` and `fields`, ' +
         'it instead reads the single key whose name is "range"; pass `prefix=` to read all keys.',
       parameters: [
         parameter('startKey', 'the first key of the range', string),
@@ -88,6 +90,7 @@ export const RANGE: Operation<'range'> = {
         ),
         parameter('reverse', 'return the keys in descending order', boolean),
         parameter('keysOnly', 'return the keys without their values', boolean),
+        FIELDS,
         AT,
         CONSISTENCY,
         MIN_REVISION,
@@ -132,7 +135,7 @@ export const RANGE: Operation<'range'> = {
             'application/x-ndjson': {},
           },
         },
-        400: problem('invalid_request, invalid_cursor; for a filter: invalid_query, invalid_json'),
+        400: problem('invalid_request, invalid_cursor; for a filter or fields: invalid_query, invalid_json'),
         410: problem(
           'history_gone: the revision is no longer retained; `minRevision` is the oldest available revision',
         ),
@@ -171,10 +174,11 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
   if (query.has('filter')) return answerFilteredCount(target, query, range);
   const isStream = !target.headOnly && (range.isDownload || prefersNdjson(request.getHeader('accept')));
   const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
-  const isLines = answer === streamRange && !range.hasLimit;
+  const isLines = answer === streamRange && !range.hasLimit && range.fields === undefined;
   const retryBytes = (isStream ? CHUNK_BYTES : MAX_PAGE_BYTES) + target.context.limits.maxValueBytes;
   const attempt = async (exchange: Exchange, memory: ResponseMemory): Promise<void> => {
-    const scan = await exchange.service.openScan(isLines ? { ...range.scan, lines: true } : range.scan);
+    const options = isLines ? { ...range.scan, lines: true as const } : range.scan;
+    const scan = projectedScan(await exchange.service.openScan(options), range.fields);
     try {
       if (exchange.isOpen)
         await exchange.context.writers.use((writer) => answer(exchange, range, scan, writer, memory));
@@ -198,7 +202,7 @@ function suggestAfter(error: unknown): never {
 
 const VERSIONS_PARAMETER = /(?:^|&)versions(?:[=&]|$)/;
 /** Any parameter that a read of one key does not have. */
-const RANGE_PARAMETER = /(?:^|&)(?!&|$|(?:at|consistency|minRevision|raw)(?:[=&]|$))/;
+const RANGE_PARAMETER = /(?:^|&)(?!&|$|(?:at|consistency|minRevision|raw|fields)(?:[=&]|$))/;
 
 /**
  * The key "range" has the same path as ranges. The query reads that key if it has `versions`, or

@@ -86,6 +86,9 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
   if (booleanParameter(query, 'raw')) {
     throw invalidRequest('the parameters raw and versions cannot be combined');
   }
+  if (query.has('fields')) {
+    throw invalidRequest('fields and versions cannot be combined; use "at" to read the fields of one past version');
+  }
   if (consistencyOf(query) !== LINEARIZABLE) {
     throw invalidRequest('versions=true cannot be combined with consistency=stale');
   }

@@ -20,7 +20,7 @@ import { commonHeaders, reportUnexpected, type AnswerTarget } from '../http/resp
 import { BodyStream } from '../http/response/body-stream.js';
 import { asCairnError, problemObject } from '../problem.js';
 import { rangeNames } from './binary-request.js';
-import { boolean, header, parameter, problem, string } from './openapi-parts.js';
+import { boolean, FIELDS, header, parameter, problem, string } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 
 /** Without a charset, some libraries decode any text as Latin-1. */
@@ -59,6 +59,7 @@ export const WATCH: Operation<'watch'> = {
         parameter('initial', 'send the current values of the keys before their changes', boolean),
         parameter('prev', 'with each change, include the value that the key had before', boolean),
         parameter('keysOnly', 'send the events without their values', boolean),
+        FIELDS,
         parameter('progressSeconds', 'the longest time between progress events; changes are sent at once', {
           type: 'integer',
           minimum: 1,
@@ -80,7 +81,7 @@ export const WATCH: Operation<'watch'> = {
         },
         400: problem(
           'invalid_request: a parameter is invalid, for example a revision in the future; invalid_query: ' +
-            'the filter has a mistake at `path`',
+            'the filter or `fields` has a mistake at `path`',
         ),
         410: problem(
           'history_gone: the revision is no longer retained; `minRevision` is the oldest available revision',

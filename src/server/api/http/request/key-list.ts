@@ -33,7 +33,9 @@ export function readKeyList(context: HttpContext, body: Uint8Array): RequestedKe
       throw invalidRequest('the body: "keys" appears twice');
     }
     if (name !== 'keys') {
-      throw invalidRequest(`the body: expected {"keys": [...]}, found ${JSON.stringify(name)}`);
+      const remedy =
+        name === 'fields' ? '; a batch get takes its fields in the URL, as in ?fields=title,owner.name' : '';
+      throw invalidRequest(`the body: expected {"keys": [...]}, found ${JSON.stringify(name)}${remedy}`);
     }
     found = true;
     scanner.enterArray();

@@ -2,9 +2,11 @@ import { invalidRequest } from '../../../../base/errors.js';
 import { compareBytes, NO_BYTES } from '../../../../base/bytes.js';
 import { clampBound, swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js';
 import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
+import type { Path } from '../../../../encoding/json/filter/path.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
 import { rangeAfter, shortBound } from '../../../../database/reads/user-keys.js';
+import { fieldsParameter } from '../../projected-reads.js';
 import { keyBytes } from './key.js';
 import { limitParameter, PageParameters } from './pages.js';
 import {
@@ -17,10 +19,11 @@ import {
 } from './query.js';
 
 /** These parameters have no meaning for a count. */
-const NOT_WITH_COUNT = ['limit', 'cursor', 'after', 'reverse', 'keysOnly', 'delimiter', 'download'];
+const NOT_WITH_COUNT = ['limit', 'cursor', 'after', 'reverse', 'keysOnly', 'fields', 'delimiter', 'download'];
 
 export interface RangeRequest {
   readonly scan: ScanOptions;
+  readonly fields: readonly Path[] | undefined;
   readonly isStale: boolean;
   readonly limit: number;
   /** False when the client gave no `limit`: a stream then has none. */
@@ -75,6 +78,7 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
       ...(countOnly && { countOnly }),
       ...(groups && { groups }),
     },
+    fields: fieldsParameter(query, keysOnly),
     isStale: consistency !== LINEARIZABLE,
     limit,
     hasLimit: query.has('limit'),

@@ -3,6 +3,7 @@ import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js
 import { MAX_PROGRESS_SECONDS } from '../../../../base/times.js';
 import { keyAfter } from '../../../../database/reads/user-keys.js';
 import type { WatchOptions } from '../../../../database/watch/watches.js';
+import { fieldsParameter } from '../../projected-reads.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 import { allValues, booleanParameter, timestampParameter, type Query, type StoreTimes } from './query.js';
 import { boundary, boundaryBytes } from './range-query.js';
@@ -43,6 +44,7 @@ export function readWatchQuery(
     withState: initial && !isResumed,
     withPrevious,
     keysOnly,
+    fields: fieldsParameter(query, keysOnly),
     progressSeconds: readProgressSeconds(query.get('progressSeconds') ?? '1'),
     ...(filter !== undefined && { filter }),
   };
