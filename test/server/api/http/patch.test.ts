@@ -117,7 +117,7 @@ test('only a merge patch creates a key; a raw value and other content types are 
   assert.equal((await patch(fixture, 'json', '[]')).status, 404);
   assert.equal((await patch(fixture, 'merge', '{"a":{"b":null}}')).status, 200);
   assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\{"a":\{\}\}/);
-  for (const type of ['application/json', 'application/x-www-form-urlencoded', 'text/plain']) {
+  for (const type of ['application/xml', 'text/plain']) {
     const response = await patch(fixture, 'merge', '{}', { headers: { 'Content-Type': type } });
     assert.equal((await problemOf(response))['code'], 'unsupported_media_type', type);
   }
@@ -135,7 +135,7 @@ test('a merge patch in another syntax is refused, alone and in a transaction, an
     assert.equal(code, 'invalid_request', body);
     assert.match(String(detail), /JSON patch/);
   }
-  const body = '{"success":[{"op":"patch","key":"a","patch":{"$set":{"a":2}}}]}';
+  const body = '{"success":[{"op":"patch","key":"a","patch":{"a":{"$set":2}}}]}';
   const txn = await fixture.fetch('/api/v1/kv/txn', {
     method: 'POST',
     headers: { 'Content-Type': 'application/json' },
@@ -143,4 +143,29 @@ test('a merge patch in another syntax is refused, alone and in a transaction, an
   });
   assert.match(String((await problemOf(txn))['detail']), /update operator/);
   assert.equal((await fixture.fetch('/api/v1/kv/a')).headers.get('etag'), `"${revision}"`);
+});
+
+test('plain JSON is read as in a transaction, and only an upsert lets an update create its key', async (t) => {
+  const fixture = await startFixture(t);
+  const send = (query: string, body: string, headers = {}) =>
+    fixture.fetch(`/api/v1/kv/a${query}`, {
+      method: 'PATCH',
+      headers: { 'Content-Type': 'application/x-www-form-urlencoded', Prefer: 'return=representation', ...headers },
+      body,
+    });
+  const valueOf = async (response: Promise<Response>) => ((await (await response).json()) as { value: unknown }).value;
+  const codeOf = async (response: Promise<Response>) => (await problemOf(await response))['code'];
+  const update = '{"$inc":{"n":1}}';
+  assert.equal(await codeOf(send('', update)), 'key_not_found');
+  assert.deepEqual(await valueOf(send('?upsert=true&ttl=1h', update)), { n: 1 });
+  assert.deepEqual(await valueOf(send('', ' {"m":1}')), { n: 1, m: 1 });
+  assert.deepEqual(await valueOf(send('', '[{"op":"remove","path":"/m"}]')), { n: 1 });
+  assert.deepEqual(await valueOf(send('', update, { 'Content-Type': 'application/json' })), { n: 2 });
+  assert.equal(await codeOf(send('', update, { 'If-Match': '"1"' })), 'precondition_failed');
+  assert.equal(await codeOf(send('?upsert=true', '{"m":1}')), 'invalid_request');
+  assert.equal(await codeOf(send('', '7')), 'invalid_request');
+  assert.equal(await codeOf(send('', '{"$inc":')), 'invalid_json');
+  const { detail } = await problemOf(await patch(fixture, 'merge', update));
+  assert.match(String(detail), /Send it as application\/json/);
+  assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\{"n":2\}.*"expiresAt"/);
 });
