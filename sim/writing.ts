@@ -1,7 +1,7 @@
 import { CairnError } from '../src/base/errors.js';
 import type { WriteName } from '../src/encoding/codec/client-hot-codec.js';
 import type { Service } from '../src/database/service/service.js';
-import type { BatchOperation, Command, Outcome, Put, Retry } from '../src/database/commands/command.js';
+import type { BatchOperation, Command, Outcome, Put, Retry, TxnOperation } from '../src/database/commands/command.js';
 import type { Condition } from '../src/database/commands/condition.js';
 import { plainPut } from '../src/database/commands/put.js';
 import { rangeCompareOf } from '../src/database/commands/range-compare.js';
@@ -56,6 +56,8 @@ export function deletionOf(partitionCount: number, key: Bytes): BatchOperation {
 export function placed(command: Command, partitionCount: number): Command {
   const place = ({ bytes }: Key): Key => hashKey(bytes, partitionCount);
   const withKey = <T extends { readonly key: Key }>(item: T): T => ({ ...item, key: place(item.key) });
+  const withKeys = (operation: TxnOperation): TxnOperation =>
+    withKey(operation.kind === 'append' ? { ...operation, put: withKey(operation.put) } : operation);
   switch (command.kind) {
     case 'batch':
       return { ...command, operations: command.operations.map(withKey) };
@@ -66,8 +68,8 @@ export function placed(command: Command, partitionCount: number): Command {
         compares: compares.map((each) =>
           each.target === 'range' ? rangeCompareOf(each, each.since, partitionCount) : withKey(each),
         ),
-        success: success.map(withKey),
-        failure: failure.map(withKey),
+        success: success.map(withKeys),
+        failure: failure.map(withKeys),
       };
     }
     case 'deleteUnchanged':

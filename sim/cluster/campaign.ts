@@ -1,10 +1,11 @@
+import { Prng } from '../prng.js';
 import { marksOf } from './coverage.js';
 import { featuresOf, type Features } from './features/features.js';
 import { Meetings } from './features/meetings.js';
 import { mayRewind, runMirrors } from './mirrors/run-mirrors.js';
 import { partitionCountOf } from './partition-counts.js';
 import { Reached } from './reached.js';
-import { runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
+import { ROOM_SEEDS, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
 import { runZones } from './zones/run-zones.js';
 
@@ -12,6 +13,7 @@ import { runZones } from './zones/run-zones.js';
 const LONG_ENOUGH = 100;
 /** The minimum share of client calls that must be neither rejected nor timed out. */
 const MIN_ANSWERED_SHARE = 0.3;
+const ROOM_SHARE = 0.5;
 
 export class Totals {
   readonly reached: Reached = new Reached();
@@ -67,7 +69,9 @@ export interface Seeds {
 /** Runs a seed as a campaign does. The seed decides about the partitions and each feature, unless the options do. */
 export function runSeed(given: RunOptions): Promise<RunResult> {
   const features = { ...featuresOf(given.seed), ...given.features };
-  const options = { ...given, features, partitions: given.partitions ?? partitionCountOf(given.seed, features.splits) };
+  const partitions = given.partitions ?? partitionCountOf(given.seed, features.splits);
+  const hasRooms = new Prng(ROOM_SEEDS + given.seed).fork().chance(ROOM_SHARE);
+  const options = { hasRooms, ...given, features, partitions };
   if (features.mirrors) return runMirrors({ ...options, hasRewind: mayRewind(given.seed) });
   return features.zones
     ? runZones(options)

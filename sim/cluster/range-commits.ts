@@ -4,14 +4,12 @@ import { immediateSuccessor, prefixRange, type KeyRange } from '../../src/base/k
 import type { Txn } from '../../src/database/commands/command.js';
 import { rangeCompareOf } from '../../src/database/commands/range-compare.js';
 import { isWithin, TXN_SPEC } from '../../src/database/commands/txn.js';
-import { META_GROUP } from '../../src/replication/groups/group-ids.js';
-import { USER_DATA } from '../../src/storage/lsm/row-key.js';
-import { WrittenEntries } from '../checkers/queries/written-entries.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { checkPhantoms, type ComparedRange } from '../checkers/phantoms.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { Prng } from '../prng.js';
 import { deletionOf, write } from '../writing.js';
+import { CommittedRows } from './committed-rows.js';
 import { OperatorCalls } from './operator-calls.js';
 import { RangeRivals } from './range-rivals.js';
 import type { Reached } from './reached.js';
@@ -37,24 +35,15 @@ export interface RangeCommitsOptions {
 export class RangeCommits {
   readonly #options: RangeCommitsOptions;
   readonly #calls: OperatorCalls;
-  readonly #entries: WrittenEntries;
-  readonly #applied = new Map<number, { readonly index: number; readonly term: number }>();
+  readonly #rows: CommittedRows;
   readonly #answers: ComparedRange[] = [];
   #isStopped = false;
   #running: Promise<unknown> = Promise.resolve();
 
   constructor(options: RangeCommitsOptions) {
-    const { cluster } = options;
     this.#options = options;
     this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS });
-    this.#entries = new WrittenEntries(cluster.lineage);
-    cluster.watchEntries((group, entry, previousTerm) => {
-      if (group !== META_GROUP) this.#entries.add(group, entry, previousTerm);
-    });
-    cluster.watchApplied((group, index, term) => {
-      if (group !== META_GROUP && index > (this.#applied.get(group)?.index ?? 0))
-        this.#applied.set(group, { index, term });
-    });
+    this.#rows = new CommittedRows(options.cluster);
   }
 
   start(): void {
@@ -68,11 +57,7 @@ export class RangeCommits {
 
   /** Call it when all intents are resolved. */
   check(): void {
-    const entries = [...this.#applied].flatMap(([group, { index, term }]) => this.#entries.ownUpTo(group, index, term));
-    checkPhantoms(
-      this.#answers,
-      entries.flatMap(({ rows }) => rows.filter(({ namespace }) => namespace === USER_DATA)),
-    );
+    checkPhantoms(this.#answers, this.#rows.all());
   }
 
   /** Call it without faults, and after `check`. */

@@ -24,6 +24,7 @@ import { RangeCommits } from './range-commits.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import { Reached } from './reached.js';
+import { ClusterRooms } from './rooms/cluster-rooms.js';
 import { Salvaging } from './salvaging.js';
 import { areLevel, checkSameState } from './same-state.js';
 import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
@@ -109,6 +110,9 @@ const HOT_KEY_SEEDS = 2 ** 47;
 const RANGE_SEEDS = 2 ** 32;
 const RANGE_SHARE = 0.6;
 const RANGE_PAUSE_MS = 250;
+/** The seed offset for the clients of rooms. */
+export const ROOM_SEEDS = 2 ** 30;
+const ROOM_PAUSES_MS = [60, 200];
 const RESERVED_SEEKS_EVERY = 7;
 const LARGE_READ_SEEDS = 2 ** 37;
 const FILLED_DISK_SEEDS = 2 ** 33;
@@ -146,6 +150,8 @@ export interface RunOptions {
   readonly mayBreakLink?: boolean;
   /** Whether the source of a run with mirrors is rewound. By default not; in a campaign, `mayRewind` decides. */
   readonly hasRewind?: boolean;
+  /** Whether clients append and update (rooms/). By default not; in a campaign, half of the seeds do. */
+  readonly hasRooms?: boolean;
 }
 
 export interface RunResult {
@@ -182,6 +188,7 @@ export async function runCluster({
   hasSlowReaders = false,
   fillsDisks = false,
   mayBreakLink = false,
+  hasRooms = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const founded = withPartitions(swarmOf(seed, prng), partitions);
@@ -258,6 +265,10 @@ export async function runCluster({
     : null;
   const hotKeyOptions = { prng: new Prng(HOT_KEY_SEEDS + seed), comparesRanges: ranges !== null };
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, reached, ...hotKeyOptions });
+  const roomDice = new Prng(ROOM_SEEDS + seed);
+  const rooms = hasRooms
+    ? new ClusterRooms({ cluster, scheduler, prng: roomDice }, roomDice.pick(ROOM_PAUSES_MS), keyReuse !== null)
+    : null;
   const salvaging = new Salvaging({
     cluster,
     scheduler,
@@ -269,7 +280,7 @@ export async function runCluster({
   if (hasSlowReaders) scheduleLargeReads(cluster, scheduler, new Prng(LARGE_READ_SEEDS + seed), workload.keys, untilMs);
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, queries, etcd, splitting };
+    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, rooms, queries, etcd, splitting };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
     await salvaging.check();
     if (fillsDisks && canFillDisks(seed, swarm, features)) {
@@ -390,6 +401,7 @@ interface Others {
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
   readonly ranges: RangeCommits | null;
+  readonly rooms: ClusterRooms | null;
   readonly queries: QueryWorkload | null;
   readonly etcd: EtcdWorkload | null;
   readonly splitting: Splitting | null;
@@ -413,7 +425,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, queries, etcd, splitting }: Others,
+  { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, rooms, queries, etcd, splitting }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -448,6 +460,7 @@ async function live(
   keyReuse?.start();
   hotKeys?.start();
   ranges?.start();
+  rooms?.start();
   queries?.start();
   etcd?.start();
   if (schemas !== null) etcd?.addSchema();
@@ -499,6 +512,7 @@ async function live(
   await splitting?.finish();
   workload.stop();
   standing.stop();
+  if (rooms !== null) await scheduler.run(rooms.stop(), STUCK_MS);
   if (queries !== null) await scheduler.run(queries.stop(), STUCK_MS);
   const lastEtcdWrite = etcd === null ? 0 : await scheduler.run(etcd.finish(), STUCK_MS);
   await scheduler.run(running, STUCK_MS);
@@ -549,6 +563,7 @@ async function live(
   await scheduler.run(checkVersions(cluster, history.operations, reached), versionsMs);
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   ranges?.check();
+  rooms?.checkCommitted();
   // The rivals have no user, and authentication may still be on.
   if (ranges !== null && access === null) await scheduler.run(ranges.checkRivals(), STUCK_MS);
   await checkLogsShrink(cluster, scheduler);

@@ -185,6 +185,8 @@ export class SimCluster {
   readonly #site: SiteSetup | undefined;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
+  /** As in `QuerySetup`, for a run without queries. */
+  firstOrdinaryKey = '';
   /** When processes start with --discover, so that nobody tells a node whether to join. */
   discovery: 'never' | 'after the first start' | 'always' = 'never';
   /** Most scans are exports and counts, and workers read all but their first key. */
@@ -348,7 +350,7 @@ export class SimCluster {
 
   /** Where a range of ordinary clients begins on the wire, if they ask for one from `startKey` on. */
   rangeStart(startKey: string): string {
-    return startKey || (this.#queries?.firstOrdinaryKey ?? '');
+    return startKey || (this.#queries?.firstOrdinaryKey ?? this.firstOrdinaryKey);
   }
 
   /** The number of partitions. A node that has not switched yet still has fewer. */

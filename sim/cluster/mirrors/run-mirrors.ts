@@ -12,7 +12,8 @@ import { EtcdWorkload } from '../etcd/etcd-workload.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { AttachedFeatures } from '../features/attached-features.js';
 import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
-import { FIRST_FEATURE_FAULT, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.js';
+import { Rooms } from '../rooms/rooms.js';
+import { FIRST_FEATURE_FAULT, ROOM_SEEDS, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.js';
 import { Splitting } from '../splits/splitting.js';
 import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
 import type { ZoneLoss } from '../zones/zoned-cluster.js';
@@ -34,6 +35,7 @@ const REWIND_SHARE = 0.35;
 const DAY_MS = 86_400_000;
 /** Clients continue for this long after the faults, so that a mirror that was offline also serves them. */
 const CALM_MS = 1500;
+const ROOM_PAUSE_MS = 500;
 const LOOK_MS = 25;
 /** The number of the first fault within the first site. Each further site starts 100 higher. */
 const FIRST_SITE_NUMBER = 201;
@@ -123,9 +125,10 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
     only,
     Infinity,
   );
+  const rooms = options.hasRooms === true ? roomsOf(world, seed) : null;
   let failure: Error | null = null;
   try {
-    await live(world, workload, etcd, { faults, switches, ofSites, zoneLosses }, untilMs);
+    await live(world, workload, etcd, rooms, { faults, switches, ofSites, zoneLosses }, untilMs);
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   } finally {
@@ -158,6 +161,21 @@ function etcdWorkloadOf(world: MirrorWorld, seed: number): EtcdWorkload {
   const standby = { cluster: b.cluster, promotions: () => world.promotionRevisions };
   const slowness = zones === undefined ? SLOWNESS : ZONE_SLOWNESS;
   return new EtcdWorkload({ cluster: a.cluster, standby, scheduler, prng: diceOf('etcd', seed).fork(), slowness });
+}
+
+/** The rooms lie under a prefix that every mirror has, and some calls go through a mirror. */
+function roomsOf(world: MirrorWorld, seed: number): Rooms {
+  const { scheduler, reached, clients } = world;
+  const prng = new Prng(ROOM_SEEDS + seed);
+  const anySite = (): Site => (prng.chance(0.3) ? prng.pick(world.mirrors) : world.source);
+  const shape = { prefix: 'a/chat:', longestPauseMs: ROOM_PAUSE_MS, usesIdempotencyKeys: true };
+  return new Rooms({
+    scheduler,
+    prng,
+    reached,
+    ...shape,
+    ask: (call) => clients.ask(anySite(), ({ service }) => call(service)),
+  });
 }
 
 /** These features take much CPU time, so their runs have slower clients and the ticks of production. */
@@ -199,6 +217,7 @@ async function live(
   world: MirrorWorld,
   workload: MirrorWorkload,
   etcd: EtcdWorkload | null,
+  rooms: Rooms | null,
   { faults, switches, ofSites, zoneLosses }: Plan,
   untilMs: number,
 ): Promise<void> {
@@ -211,6 +230,7 @@ async function live(
   for (const site of world.mirrors) site.start().catch(fail);
   const working = workload.run().catch(fail);
   etcd?.start();
+  rooms?.start();
   const switching = switchOver(world, switches).catch(fail);
   for (const site of world.sites) watchMarks(world, site);
   const inflicted = faults.map((fault) => new Infliction(world, fault).run());
@@ -236,6 +256,7 @@ async function live(
   await world.run(ofSource().settle());
   await world.pass(CALM_MS);
   workload.stop();
+  if (rooms !== null) await world.run(rooms.stop());
   await world.run(working);
   if (etcd !== null) await world.run(etcd.finish());
   await world.catchUp();
@@ -243,6 +264,9 @@ async function live(
   await workload.users?.check();
   await world.run(workload.queryAllIndexes());
   await world.check();
+  // An inexact partition of a forced promotion may have only a part of a transaction.
+  if (world.fork?.isExact !== false) rooms?.check(world.historyAt(world.source), world);
+  if (rooms !== null && world.promotions > 0) world.reached.count('rooms checked after a promotion');
   const newest = Math.max(0, ...world.source.committedRows().map(({ revision }) => revision));
   for (const { site, attached } of ofSites)
     await (site === world.source ? attached.finish(newest) : attached.finishAsMirror());

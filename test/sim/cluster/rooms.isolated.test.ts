@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { runMirrors } from '../../../sim/cluster/mirrors/run-mirrors.js';
+import { Reached } from '../../../sim/cluster/reached.js';
+import { ClusterRooms } from '../../../sim/cluster/rooms/cluster-rooms.js';
+import { runCluster } from '../../../sim/cluster/run.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { Prng } from '../../../sim/prng.js';
+import { holdsUnlike } from '../../base/holds-unlike.js';
+
+const MAX_SEEDS = 12;
+
+/** Clients without pauses in a cluster without faults, so that many appends meet a lock. */
+async function busyRooms(seed: number): Promise<Reached> {
+  const world = new StagedCluster(seed, { nodes: 3, groups: 4 });
+  const { cluster, scheduler } = world;
+  const rooms = new ClusterRooms({ cluster, scheduler, prng: new Prng(seed) }, 2, true);
+  try {
+    await world.start();
+    rooms.start();
+    await scheduler.runFor(2000);
+    await world.run(rooms.stop());
+    await scheduler.runFor(2000);
+    rooms.checkCommitted();
+    return cluster.reached;
+  } finally {
+    cluster.stopAll();
+  }
+}
+
+test('Rule appends-have-no-gaps: an append waits for the locks on keys and ranges under its prefix', () =>
+  holdsUnlike(
+    'txn-append-ignores-locks',
+    async () => {
+      const reached = new Reached([
+        'appends answered after a retry',
+        'appends whose key existed',
+        'ranges of appends found unchanged',
+      ]);
+      for (const seed of [1, 2]) reached.add(await busyRooms(seed));
+      reached.assertAll();
+    },
+    /appends-have-no-gaps|compared-ranges-stay/,
+  ));
+
+test('Rule appends-have-no-gaps: appends and updates take effect once under faults and splits', async () => {
+  const features = { splits: true, queries: false, backups: false };
+  const { failure, reached } = await runCluster({ seed: 2, hasRooms: true, features });
+  assert.ifError(failure);
+  assert.ok(reached.get('appends answered') > 0 && reached.get('updates answered') > 0, reached.table());
+});
+
+test('Rule appends-have-no-gaps: the numbers continue at a promoted standby', async () => {
+  for (let seed = 1; seed <= MAX_SEEDS; seed++) {
+    const { failure, reached } = await runMirrors({ seed, hasRooms: true }, { kind: 'standby', hasEdge: false });
+    assert.ifError(failure);
+    if (reached.get('rooms checked after a promotion') > 0) return;
+  }
+  assert.fail(`none of ${MAX_SEEDS} seeds has a promotion`);
+});
