@@ -101,7 +101,7 @@ export function patchFields(
   if (format === 'update') checkRemovals(patch, where);
   else if (upsert !== undefined) {
     const remedy = 'a merge patch creates a missing key unless you pass ifExists, and a JSON patch never does';
-    throw invalid('invalid_request', `${where}: upsert needs an update with operators such as $set; ${remedy}`);
+    throw invalid('invalid_request', `${where}: expected an update such as { $set } for upsert, found none; ${remedy}`);
   }
   const fields = { patch: text, format: WIRE_FORMATS[format] };
   return Object.assign(fields, ttlSeconds !== undefined && { ttlSeconds }, upsert && { upsert });

@@ -25,7 +25,7 @@ test('an update creates a key only with upsert, and upsert needs an update, in e
     await assert.rejects(send(cairn, key, update, {}), { code: 'key_not_found' }, key);
     await assert.rejects(send(cairn, key, update, { upsert: false }), { code: 'key_not_found' }, key);
     for (const upsert of [true, false])
-      await assert.rejects(send(cairn, key, { n: 1 }, { upsert }), /upsert needs an update/, key);
+      await assert.rejects(send(cairn, key, { n: 1 }, { upsert }), /expected an update .* for upsert/, key);
     await send(cairn, key, update, { upsert: true });
     await send(cairn, key, update, {});
     await assert.rejects(send(cairn, key, { $inc: { members: 1 } }, {}), { name: 'PatchError' }, key);
