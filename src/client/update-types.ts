@@ -1,4 +1,4 @@
-// A name with a `$` that is no update operator is data, so a misspelled operator would be stored as a member. These
+// A name with a `$` that is no update operator is data, so a misspelled operator may be stored as a member. These
 // types let the compiler check the operators, while any other object remains a valid merge patch.
 
 type ByPath<Operand> = Readonly<Record<string, Operand>>;

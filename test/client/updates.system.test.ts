@@ -47,7 +47,11 @@ test('a transaction reads its own updates as the node then stores them', async (
   const cairn = node.client(t);
   const read = await cairn.transaction(async (tx) => {
     tx.patch('own', { $push: { tags: { $each: ['a1', 'b', 'a2'] } }, $setOnInsert: { n: 5 } }, { upsert: true });
-    tx.patch('own', { $pull: { tags: { $regex: '^a' } }, $setOnInsert: { n: 9 } }, { upsert: true, ttlSeconds: 60 });
+    tx.patch(
+      'own',
+      { $pull: { tags: { $regex: '^a[0-9]' } }, $setOnInsert: { n: 9 } },
+      { upsert: true, ttlSeconds: 60 },
+    );
     tx.patch('own', { $inc: { n: 1 } });
     return (await tx.getRaw('own'))!;
   });
