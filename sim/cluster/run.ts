@@ -112,7 +112,7 @@ const RANGE_SHARE = 0.6;
 const RANGE_PAUSE_MS = 250;
 /** The seed offset for the clients of rooms. */
 export const ROOM_SEEDS = 2 ** 30;
-const ROOM_PAUSES_MS = [60, 200];
+const ROOM_PAUSES_MS = [120, 400];
 const RESERVED_SEEKS_EVERY = 7;
 const LARGE_READ_SEEDS = 2 ** 37;
 const FILLED_DISK_SEEDS = 2 ** 33;
