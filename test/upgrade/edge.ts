@@ -54,6 +54,12 @@ async function withEdge(
   edge.token = source.token;
   edge.clockShiftMs = source.clockShiftMs;
   edge.flags = ['--mirror-from', source.endpoints.join(), '--mirror-token-file', tokenFile, '--mirror-prefix', PREFIX];
+  // A new edge of an encrypted source stores plain data only on request.
+  if (build === TODAY && !fs.existsSync(edge.directory('n1'))) {
+    const keyFile = join(edge.folder, 'keys');
+    fs.writeFileSync(keyFile, 'plain\n', { mode: 0o600 });
+    edge.flags = [...edge.flags, '--encryption-key-file', keyFile];
+  }
   try {
     await edge.start(build, ['n1'], build === TODAY ? UPGRADE_DATA : []);
     await use(edge, tokenFile);
