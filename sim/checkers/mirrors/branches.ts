@@ -8,7 +8,7 @@
 
 import type { MirrorState } from '../../../src/streams/mirror/state.js';
 import { InvariantViolation } from '../invariant-violation.js';
-import type { RowHistory } from '../queries/row-history.js';
+import { RowHistory } from '../queries/row-history.js';
 
 export const KEEPS_ITS_MARK = 'forced-promotion-keeps-its-mark';
 
@@ -61,6 +61,15 @@ export function checkForks(branches: readonly Branch[]): void {
       throw new InvariantViolation(KEEPS_ITS_MARK, problem);
     }
   }
+}
+
+/** Leaves out the rows that a forced promotion has discarded, and the rows at its floor with which it has undone them. */
+export function withoutDiscardedRows(history: RowHistory, fork: Fork | null): RowHistory {
+  if (fork === null) return history;
+  const kept = new RowHistory();
+  for (const row of history.keysUnder('').flatMap((key) => history.versionsOf(key)))
+    if (row.revision <= fork.mark || row.revision > fork.floor) kept.add(row);
+  return kept;
 }
 
 /** The history below the floor has rows that no longer count, so no read and no watch may begin there. */

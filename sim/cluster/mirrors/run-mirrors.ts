@@ -6,6 +6,7 @@
 // for its backup and feeds, so these begin right after a promotion.
 
 import { watchFailpoints } from '../../../src/base/failpoints.js';
+import { withoutDiscardedRows } from '../../checkers/mirrors/branches.js';
 import { Prng } from '../../prng.js';
 import type { KeyFault } from '../encryption/encrypting.js';
 import { EtcdWorkload } from '../etcd/etcd-workload.js';
@@ -265,7 +266,8 @@ async function live(
   await world.run(workload.queryAllIndexes());
   await world.check();
   // An inexact partition of a forced promotion may have only a part of a transaction.
-  if (world.fork?.isExact !== false) rooms?.check(world.historyAt(world.source), world);
+  if (world.fork?.isExact !== false)
+    rooms?.check(withoutDiscardedRows(world.historyAt(world.source), world.fork), world);
   if (rooms !== null && world.promotions > 0) world.reached.count('rooms checked after a promotion');
   const newest = Math.max(0, ...world.source.committedRows().map(({ revision }) => revision));
   for (const { site, attached } of ofSites)
