@@ -56,7 +56,7 @@ const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   ],
   'the paths `/a` and `""`': [
     [{}, { $set: { '/a': 1 } }, { '/a': 1 }, { a: 1 }],
-    [{}, { $set: { '': 1 } }, REFUSED, 1],
+    [{ l: [1, 2] }, { $set: { 'l.01': 3 } }, { l: [1, 3] }, REFUSED],
   ],
   '`tags.$[]`, `$position`, `$sort`': [
     [{ a: [1] }, { $set: { 'a.$[]': 2 } }, { a: [2] }, REFUSED],

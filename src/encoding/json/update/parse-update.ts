@@ -72,6 +72,8 @@ class UpdateParser {
   }
 
   #path(name: string, where: string): Path {
+    // In a filter this path is the whole value, which an empty variable must not replace.
+    if (name === '') throw refusal(where, 'the path is empty. To replace the whole value, use a put');
     const path = parsePath(name, where);
     const isDotted = !name.startsWith('/') && !isJsonPath(name);
     if (isDotted && path.steps.some((step) => POSITIONAL.test(String(step)))) {
@@ -92,7 +94,6 @@ class UpdateParser {
         this.#checkDepth(path.steps.length, value, where);
         return { op, path, operand };
       case '$unset':
-        if (path.steps.length === 0) throw refusal(where, 'the whole value cannot be unset. Delete the key');
         return { op, path, operand };
       case '$inc':
         if (!text.isNumber(value)) throw this.#unexpected(value, where, 'a number');
@@ -166,8 +167,7 @@ function operatorOf(name: string): Operator {
 /** Returns false if the path equals an earlier path, or if one of the two leads into the other. */
 function addPath(paths: PathTree, { steps }: Path): boolean {
   let tree = paths;
-  // The first name stands for the whole value.
-  const names = ['', ...steps.map((step) => nameKey(String(step)))];
+  const names = steps.map((step) => nameKey(String(step)));
   for (const name of names.slice(0, -1)) {
     const child = tree.get(name);
     if (child === null) return false;

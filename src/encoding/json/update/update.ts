@@ -51,12 +51,11 @@ export class Update {
   /** Returns the new text of a JSON value, or of a key that an upsert creates (null). Throws `patch_failed` or `too_large`. */
   apply(target: Uint8Array | null, maxValueBytes: number): Uint8Array {
     this.readBytes = this.#conditions * (target?.length ?? 0);
-    const edit = new Edit(target === null ? MISSING : new TextValue(new JsonText(target, this.#levels), 0));
+    const edit = new Edit(target === null ? EMPTY_OBJECT : new TextValue(new JsonText(target, this.#levels), 0));
     for (const modifier of this.#modifiers) {
       if (modifier.op !== '$setOnInsert' || target === null) edit.run(modifier);
     }
-    const { draft } = edit.root;
-    return withinSizeLimit(writeDraft(draft === MISSING ? EMPTY_OBJECT : draft, maxValueBytes), maxValueBytes);
+    return withinSizeLimit(writeDraft(edit.root.draft, maxValueBytes), maxValueBytes);
   }
 }
 

@@ -42,11 +42,11 @@ test('$inc is exact for 64-bit integers, and adds decimals as doubles', () => {
 test('equality and order are those of filters', () => {
   assertResults([
     [
-      '[1.0,"a",{"x":1,"y":2}]',
-      '{"$addToSet":{"":{"$each":[1,"\\u0061",{"y":2,"x":1},2,2.0]}}}',
-      '[1.0,"a",{"x":1,"y":2},2]',
+      '[[1.0,"a",{"x":1,"y":2}]]',
+      '{"$addToSet":{"0":{"$each":[1,"\\u0061",{"y":2,"x":1},2,2.0]}}}',
+      '[[1.0,"a",{"x":1,"y":2},2]]',
     ],
-    ['[9007199254740993]', '{"$addToSet":{"":9007199254740992}}', '[9007199254740993,9007199254740992]'],
+    ['[[9007199254740993]]', '{"$addToSet":{"0":9007199254740992}}', '[[9007199254740993,9007199254740992]]'],
     ['{"l":[[1,2],[1.0,2],[2,1]]}', '{"$pull":{"l":[1,2]}}', '{"l":[[2,1]]}'],
     ['{"l":[1,5,"9",{"n":7}]}', '{"$pull":{"l":{"$gt":1}}}', '{"l":[1,"9",{"n":7}]}'],
     ['{"l":[7,{"n":7,"m":1},{"n":8}]}', '{"$pull":{"l":{"n":7}}}', '{"l":[7,{"n":8}]}'],
@@ -70,7 +70,6 @@ test('only an upsert applies $setOnInsert', () => {
     [null, update, '{"since":1,"n":1}'],
     ['{}', update, '{"n":1}'],
     [null, '{"$pull":{"l":1}}', '{}'],
-    [null, '{"$push":{"":1}}', '[1]'],
   ]);
 });
 
@@ -82,6 +81,7 @@ test('a malformed update is refused with the name of its mistake', () => {
     ['{"$set":{"a":1},"$inc":{"a.b":1}}', /already changes this path/],
     ['{"$set":{"l.0":1,"$.l[0]":2}}', /already changes this path/],
     ['{"$set":{"l.$.a":1}}', /no positional operators/],
+    ['{"$set":{"":1}}', /the path is empty/],
     ['{"$inc":{"n":"1"}}', /expected a number/],
     ['{"$push":{"l":{"$slice":1}}}', /\$slice needs \$each/],
     ['{"$push":{"l":{"$each":[],"$sort":1}}}', /found "\$sort"/],
@@ -107,14 +107,14 @@ test('an update that does not fit the stored value fails with its path', () => {
   ]) {
     assert.throws(() => updated(value!, update!), { code: 'patch_failed', extra: { path } }, update);
   }
-  assert.throws(() => updated('[]', '{"$push":{"":"0123456789"}}', 10), { code: 'too_large' });
+  assert.throws(() => updated('{}', '{"$push":{"l":"0123456789"}}', 10), { code: 'too_large' });
 });
 
 test('$addToSet with 10,000 elements on each side reads each element once', (t) => {
   const ids = (from: number) => Array.from({ length: 10_000 }, (_, i) => ({ id: from + i }));
-  const [value, update] = [JSON.stringify(ids(0)), JSON.stringify({ $addToSet: { '': { $each: ids(5000) } } })];
+  const [value, update] = [JSON.stringify({ l: ids(0) }), JSON.stringify({ $addToSet: { l: { $each: ids(5000) } } })];
   const source = t.mock.method(JsonText.prototype, 'source');
-  assert.equal((JSON.parse(updated(value, update)) as unknown[]).length, 15_000);
+  assert.equal((JSON.parse(updated(value, update)) as { l: unknown[] }).l.length, 15_000);
   assert.ok(source.mock.callCount() <= 2 * 20_000);
 });
 
