@@ -1,6 +1,6 @@
 /** Cairn's equivalents of commands of redis-cli, etcdctl and the shell. They are not aliases: the arguments differ. */
 export const INSTEAD: Readonly<Record<string, string>> = {
-  'set create update write add': 'put KEY VALUE',
+  'set create write add': 'put KEY VALUE',
   'setex psetex': 'put KEY VALUE --ttl SECONDS',
   setnx: 'put KEY VALUE --if-absent',
   'mset msetnx pipe': 'batch FILE',
@@ -11,7 +11,7 @@ export const INSTEAD: Readonly<Record<string, string>> = {
   'expire pexpire lease': 'touch KEY --ttl SECONDS',
   persist: 'touch KEY --ttl 0',
   'hset hmset hdel json.set json.merge': 'patch KEY PATCH',
-  'updateone findoneandupdate': 'patch KEY UPDATE',
+  'update updateone findoneandupdate': 'patch KEY UPDATE',
   updatemany: 'patch --prefix PREFIX --filter FILTER UPDATE',
   sadd: `patch KEY '{"$addToSet":{"members":VALUE}}' --upsert`,
   'srem lrem': `patch KEY '{"$pull":{"members":VALUE}}'`,

@@ -4,7 +4,7 @@ import { CairnError } from '../base/errors.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { jsonProblem } from '../encoding/codec/json-scan.js';
 import { JsonText } from '../encoding/json/json-text.js';
-import { patchFormatOf } from '../encoding/json/update-syntax.js';
+import { patchFormatOf, UPDATE_OPERATOR } from '../encoding/json/update-syntax.js';
 import { OPERATIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
 import { exactJson } from './filter-text.js';
@@ -89,7 +89,7 @@ export function patchFields(
   where: string,
 ): Pick<PatchFields, 'patch' | 'format' | 'ttlSeconds' | 'upsert'> {
   const bytes = binaryOf(patch);
-  const text = bytes ?? (typeof patch === 'object' ? jsonBytes(patch, where) : NO_BYTES);
+  const text = bytes ?? (typeof patch === 'object' ? jsonBytes(withOperators(patch), where) : NO_BYTES);
   // The JSON of an object such as a Date or a URL is a string, which would replace the whole value.
   if (text !== bytes && text[0] !== OPEN_BRACE && text[0] !== OPEN_BRACKET) {
     const expected = 'an object with the members to change, or an array of operations';
@@ -105,6 +105,14 @@ export function patchFields(
   }
   const fields = { patch: text, format: WIRE_FORMATS[format] };
   return Object.assign(fields, ttlSeconds !== undefined && { ttlSeconds }, upsert && { upsert });
+}
+
+/** JSON leaves out `{ $set: undefined }`. The rest would be a merge patch, which creates a key and replaces an array. */
+function withOperators(patch: object | null): object | null {
+  const omitted = Object.entries(patch ?? {}).filter(
+    ([name, value]) => value === undefined && UPDATE_OPERATOR.test(name),
+  );
+  return omitted.length === 0 ? patch : { ...patch, ...Object.fromEntries(omitted.map(([name]) => [name, {}])) };
 }
 
 /** JSON leaves out `undefined`. A condition of `$pull` would then remove more elements, and `$unset` nothing. */

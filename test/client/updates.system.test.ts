@@ -149,3 +149,17 @@ test('the commands patch, append and txn update and append', async () => {
   assert.match((await cli(`get ${numbered('c:{1}:', 5)}`)).out, /expiresAt/);
   assert.equal((await cli('get stats:{1} -o raw')).out, '{"posts":3}\n');
 });
+
+test('an update whose operators are all undefined is still an update', async (t) => {
+  const cairn = node.client(t);
+  const update = { $set: undefined } as object;
+  await assert.rejects(cairn.patch('no operators', update), { code: 'key_not_found' });
+  await cairn.put('no operators', [1, 2]);
+  await cairn.patch('no operators', update);
+  assert.deepEqual((await cairn.get('no operators'))!.value, [1, 2]);
+});
+
+test('a read in a transaction refuses the options that it would ignore', async (t) => {
+  const read = node.client(t).transaction((tx) => (tx.get as (...given: unknown[]) => unknown)('a', { fields: ['b'] }));
+  await assert.rejects(read, { name: 'TypeError', message: /whole values/ });
+});

@@ -54,11 +54,9 @@ const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
     [{ a: [{ b: [1] }] }, { $pull: { a: { b: [1] } } }, { a: [] }, REFUSED],
     [{ a: [1, 2] }, { $pull: { a: { $not: { $gt: 1 } } } }, REFUSED, { a: [2] }],
   ],
-  'the paths `/a` and `""`': [
-    [{}, { $set: { '/a': 1 } }, { '/a': 1 }, { a: 1 }],
+  'the path `/a`': [[{}, { $set: { '/a': 1 } }, { '/a': 1 }, { a: 1 }]],
+  '`tags.$[]`, `tags.01`, `$position`, `$sort`': [
     [{ l: [1, 2] }, { $set: { 'l.01': 3 } }, { l: [1, 3] }, REFUSED],
-  ],
-  '`tags.$[]`, `$position`, `$sort`': [
     [{ a: [1] }, { $set: { 'a.$[]': 2 } }, { a: [2] }, REFUSED],
     [{ a: [1] }, { $push: { a: { $each: [2], $position: 0 } } }, { a: [2, 1] }, REFUSED],
     [{ a: [2] }, { $push: { a: { $each: [1], $sort: 1 } } }, { a: [1, 2] }, REFUSED],

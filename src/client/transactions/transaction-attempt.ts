@@ -23,7 +23,7 @@ import {
   patchFields,
 } from '../fields.js';
 import { jsonBytes } from '../json-value.js';
-import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from '../options.js';
+import type { FieldsOptions, BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from '../options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from '../results.js';
 import { TransactionRange, type OwnWrite } from './transaction-range.js';
 import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.js';
@@ -210,16 +210,19 @@ export class TransactionAttempt implements Transaction {
     return range === undefined ? leavesValue(this.#writes.get(name)) : this.#writesIn(range).some(leavesValue);
   }
 
-  async get<T>(key: Key): Promise<Entry<T> | null> {
+  async get<T>(key: Key, options?: FieldsOptions): Promise<Entry<T> | null> {
+    refuseFields(options);
     const [raw] = await this.#find([bytesOf(key, 'key')]);
     return raw ? parsed<T>(raw) : null;
   }
 
-  async getRaw(key: Key): Promise<RawEntry | null> {
+  async getRaw(key: Key, options?: FieldsOptions): Promise<RawEntry | null> {
+    refuseFields(options);
     return (await this.#find([bytesOf(key, 'key')]))[0] ?? null;
   }
 
-  async getMany<T>(keys: readonly Key[]): Promise<(Entry<T> | null)[]> {
+  async getMany<T>(keys: readonly Key[], options?: FieldsOptions): Promise<(Entry<T> | null)[]> {
+    refuseFields(options);
     const found = await this.#find(listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`)));
     return found.map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
@@ -537,4 +540,8 @@ function nameOfRange({ startKey, endKey }: KeyRange): string {
 
 function nameOf(key: Uint8Array): string {
   return nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'));
+}
+
+function refuseFields(options: FieldsOptions | undefined): void {
+  if (options?.fields !== undefined) throw new TypeError('options.fields: a transaction reads only whole values');
 }

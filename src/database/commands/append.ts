@@ -3,6 +3,7 @@
 // partition, also after any split, and the numbers follow the order of the entries (rule appends-have-no-gaps).
 
 import { APPENDED_DIGITS, appendedKey } from '../../base/appended-key.js';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError, invalidRequest } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
@@ -23,11 +24,22 @@ export const APPEND: OperationSpec<Append, OperationFields> = {
   rights: (append, user) => needsWrite(append, user) ?? user.rangeRefusal('write', prefixRangeOf(append)),
   bytes: ({ key, put }) => key.bytes.length + PUT_SPEC.bytes(put),
   own: ({ kind, key, put }) => ({ kind, key: copyKey(key), put: PUT_SPEC.own(put) }),
-  validate: ({ key, put }, limits) =>
-    keyProblem(key) ?? keyLengthProblem(put.key.bytes.length + APPENDED_DIGITS) ?? PUT_SPEC.validate(put, limits),
+  validate: (append, limits) =>
+    keyProblem(append.key) ??
+    keyLengthProblem(append.put.key.bytes.length + APPENDED_DIGITS) ??
+    PUT_SPEC.validate(append.put, limits) ??
+    counterProblem(append),
   readsValue: () => true,
   encode: ({ key, put }) => ({ append: { counter: key.bytes, ...PUT_SPEC.encode(put) } }),
 };
+
+function counterProblem({ key, put }: Append): CairnError | null {
+  const prefix = put.key.bytes;
+  const isNumbered =
+    key.bytes.length === prefix.length + APPENDED_DIGITS &&
+    BY_KEY_BYTES.isSame(key.bytes, appendedKey(prefix, Number(decodeText(key.bytes, 'latin1', prefix.length))));
+  return isNumbered ? invalidRequest('the counter of an append cannot be one of its numbered keys') : null;
+}
 
 /** Allocates nothing for a transaction without an append. */
 export function appendsOf({ success, failure }: Txn): readonly Append[] {
@@ -52,7 +64,7 @@ export function nextNumber({ key }: Append, counter: Content | null): number {
   const last = text?.isNumber(0) === true ? safeIntegerOf(text.source(0)) : null;
   if (last !== null && last >= 0 && last < Number.MAX_SAFE_INTEGER) return last + 1;
   const problem = `the counter ${keyInQuotes(key.bytes)} is not a whole number from 0 to 2^53 - 2`;
-  throw new CairnError('patch_failed', `cannot append: ${problem}. A counter needs a key of its own`);
+  throw new CairnError('patch_failed', `cannot append: ${problem}`);
 }
 
 export function numberedKey({ key: counter, put }: Append, number: number): Key {

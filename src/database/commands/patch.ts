@@ -61,7 +61,9 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
 
 function upsertProblem({ format, upsert }: Patch): CairnError | null {
   if (upsert !== true || format === 'update') return null;
-  return invalidRequest('upsert needs an update, such as {"$set":{"a":1}}. A merge patch always creates its key');
+  return invalidRequest(
+    'upsert needs an update, such as {"$set":{"a":1}}. A merge patch always creates its key, and a JSON patch never does',
+  );
 }
 
 /** Decodes a patch. The caller has hashed its `key`. */

@@ -14,13 +14,13 @@ export interface UpdateSyntax {
 }
 
 /** MongoDB's update operators, and their usual misspellings. Other names with a `$`, such as `$date` and `$ref`, occur in ordinary data. */
-const UPDATE_OPERATOR =
+export const UPDATE_OPERATOR =
   /^\$(?:set|setOnInsert|unset|incr?|mul|min|max|bit|rename|currentDate|push|pushAll|pop|pull|pullAll|addToSet)$/i;
 const OPERATOR = {
   found: 'an update operator',
   remedy:
-    'An update has its operators at the top, as in {"$inc":{"n":1}}. Send it as application/json, or in the format ' +
-    'UPDATE of the binary protocol. To write a member of this name, use a JSON patch',
+    'An update has its operators at the top, as in {"$inc":{"n":1}}, and over HTTP needs the type application/json. ' +
+    'To write a member of this name, use a JSON patch',
 };
 const OPERATIONS = {
   where: '',

@@ -110,8 +110,9 @@ test('a counter that is no whole number fails the append, whose error does not q
   const world = await RoomWorld.begun(t);
   for (const value of ['secret', -1, 1.5, Number.MAX_SAFE_INTEGER]) {
     const outcome = await world.ask({ op: 'put', key: COUNTER, value }, APPEND);
-    assertFails(outcome, 'patch_failed', /"room:\{7\}:last" is not a whole number from 0 to 2\^53 - 2\. A counter/);
+    assertFails(outcome, 'patch_failed', /"room:\{7\}:last" is not a whole number from 0 to 2\^53 - 2$/);
   }
+  assertFails(await world.ask({ ...APPEND, counter: keyOf(1) }), 'invalid_request', /one of its numbered keys/);
 });
 
 test('all keys of a transaction with an append need the same hash tag', async (t) => {

@@ -193,6 +193,8 @@ test('each HTTP read refuses bad fields, and names the mistake', async () => {
     ['-title', /cannot be excluded/],
     ['["title"]', /found JSON/],
     ['$.cards[0]', /without an array position/],
+    ['cards.0', /cannot select array positions/],
+    ['cards[0]', /cannot select array positions/],
     ['a..b', /before and after each dot/],
     [Array.from({ length: 101 }, (_, i) => `a${i}`).join(), /at most 100 paths/],
   ] as const;

@@ -4,6 +4,8 @@ import { compareNumbers, decimal } from '../decimal.js';
 import { MATCH_ALL } from '../filter/filter.js';
 import { parseFilter } from '../filter/parse-filter.js';
 import type { Path } from '../filter/path.js';
+import { ambiguitiesOf } from '../filter/position-warnings.js';
+import { invalidQuery } from '../filter/refusal.js';
 import { shortened } from '../pointer.js';
 import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
 import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
@@ -67,7 +69,11 @@ export function queryOf(members: RequestObject): QueryRequest {
 
 /** Parses `fields` of a get, a range or a watch. As a member of a query, the list gets the same limits and errors. */
 export function parseReadFields(fields: readonly string[], keysOnly = false): readonly Path[] {
-  return parseQuery(Buffer.from(JSON.stringify({ prefix: '', fields, keysOnly }))).fields!;
+  const paths = parseQuery(Buffer.from(JSON.stringify({ prefix: '', fields, keysOnly }))).fields!;
+  // A query fails when "tags.0" meets an array. A watch must not fail that late, so these reads refuse such a path.
+  const [ambiguity] = paths.flatMap((path) => ambiguitiesOf(path, [], true));
+  if (ambiguity !== undefined) throw invalidQuery('/fields', ambiguity.warning);
+  return paths;
 }
 
 /** Accepts null, because paging loops in many languages start with a null cursor. */

@@ -102,8 +102,8 @@ class UpdateParser {
       case '$max': {
         if (text.isObject(value) || text.isArray(value))
           throw this.#unexpected(value, where, 'a value with an order, such as a number or a string');
-        const problem = text.isString(value) ? timeOffsetOf(text.string(value)) : null;
-        if (problem !== null) throw refusal(where, problem);
+        if (text.isString(value) && timeOffsetOf(text.string(value)) !== null)
+          throw this.#unexpected(value, where, 'a time in ISO 8601 and UTC, because strings are compared as text');
         return { op, path, operand };
       }
       case '$push':
@@ -159,8 +159,11 @@ function operatorOf(name: string): Operator {
   const op = OPERATORS.find((each) => each === name);
   if (op !== undefined) return op;
   const found = JSON.stringify(shortened(name));
-  if (!name.startsWith('$')) throw refusal('', `operators cannot be mixed with the member ${found}. Put it into $set`);
-  const remedy = REMEDIES.get(name) ?? 'Cairn has no other operators';
+  if (!name.startsWith('$')) {
+    const advice = name === 'upsert' ? 'It is an option of the call, as in ?upsert=true' : 'Put it into $set';
+    throw refusal('', `operators cannot be mixed with the member ${found}. ${advice}`);
+  }
+  const remedy = REMEDIES.get(name) ?? 'Names are case-sensitive, and Cairn has no other operators';
   throw refusal('', `expected one of ${OPERATORS.join(', ')}, found ${found}. ${remedy}`);
 }
 

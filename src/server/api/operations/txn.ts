@@ -54,7 +54,11 @@ const txnOperations: Schema = {
       txnOperation('put', { value: {}, ttl }, ['ttl']),
       txnOperation('delete'),
       txnOperation('get'),
-      txnOperation('patch', { patch: anyPatch, upsert: { ...boolean, description: UPSERT } }, ['upsert']),
+      txnOperation(
+        'patch',
+        { patch: anyPatch, upsert: { ...boolean, description: UPSERT }, ttl: { ...ttl, minimum: 0 } },
+        ['upsert', 'ttl'],
+      ),
       object(
         {
           op: { const: 'append' },

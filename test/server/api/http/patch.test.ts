@@ -166,6 +166,9 @@ test('plain JSON is read as in a transaction, and only an upsert lets an update 
   assert.equal(await codeOf(send('', '7')), 'invalid_request');
   assert.equal(await codeOf(send('', '{"$inc":')), 'invalid_json');
   const { detail } = await problemOf(await patch(fixture, 'merge', update));
-  assert.match(String(detail), /Send it as application\/json/);
+  assert.match(String(detail), /needs the type application\/json/);
   assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\{"n":2\}.*"expiresAt"/);
+  const body = `{"success":[{"op":"patch","key":"a","patch":${update},"ttl":0}]}`;
+  await fixture.fetch('/api/v1/kv/txn', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body });
+  assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\{"n":3\},"revision":\d+\}/);
 });

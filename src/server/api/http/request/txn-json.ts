@@ -161,12 +161,20 @@ function operationOf(members: Members): TxnOperation {
       members.check('a get', ['op', 'key']);
       return { kind: op, key: members.key() };
     case 'patch': {
-      members.check('a patch', ['op', 'key', 'patch'], ['upsert']);
+      members.check('a patch', ['op', 'key', 'patch'], ['upsert', 'ttl']);
       const patch = members.json('patch');
       const format = untypedPatchFormat(patch);
       if (format === null) throw members.wrong('patch', UNTYPED_PATCH);
       const upsert = members.has('upsert') && members.flag('upsert');
-      return { kind: op, key: members.key(), format, patch, upsert, expiry: null, condition: null };
+      return {
+        kind: op,
+        key: members.key(),
+        format,
+        patch,
+        upsert,
+        expiry: members.has('ttl') ? renewalOf(members) : null,
+        condition: null,
+      };
     }
     case 'increment': {
       members.check('an increment', ['op', 'key'], ['path', 'by', 'createParents', 'ttl']);
@@ -182,14 +190,23 @@ function operationOf(members: Members): TxnOperation {
       };
       return members.has('ttl') ? { ...increment, ttlSeconds: parseTtl(members.source('ttl')) } : increment;
     }
-    case 'touch': {
+    case 'touch':
       members.check('a touch', ['op', 'key', 'ttl']);
-      const ttl = members.source('ttl');
-      // With a ttl of 0 the key never expires, as with PATCH.
-      const expiry = expiryOf(secondsOfJson(ttl) === 0 ? 0 : parseTtl(ttl));
-      return { kind: 'patch', key: members.key(), format: 'merge', patch: NO_PATCH, expiry, condition: null };
-    }
+      return {
+        kind: 'patch',
+        key: members.key(),
+        format: 'merge',
+        patch: NO_PATCH,
+        expiry: renewalOf(members),
+        condition: null,
+      };
   }
+}
+
+/** With a ttl of 0 the key never expires, as with PATCH. */
+function renewalOf(members: Members): Expiry {
+  const ttl = members.source('ttl');
+  return expiryOf(secondsOfJson(ttl) === 0 ? 0 : parseTtl(ttl));
 }
 
 function putOfMembers(members: Members, key: Key): Put & { readonly condition: null } {
