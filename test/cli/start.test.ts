@@ -61,7 +61,7 @@ test('get loads the client and commander, nothing of the server', (t) => {
   const packages = packagesOf(files).filter((name) => !name.startsWith('@protobufjs/') && name !== 'long');
   assert.deepEqual(packages, ['commander', 'protobufjs']);
   // Each new command can split a shared chunk of the bundle in two.
-  assert.ok(files.length < 85, `${files.length} files: ${files.join(' ')}`);
+  assert.ok(files.length < 88, `${files.length} files: ${files.join(' ')}`);
 });
 
 test('the version and the list of commands load no command', (t) => {

@@ -319,7 +319,7 @@ test('a password or token is not sent where others could read it', async (t) => 
 
 test('cairn node goes without a token that others could read, and asks for TLS if the node needs one', async (t) => {
   let status = 200;
-  const node = await fakeNode(t, () => [status, {}, { members: { nodes: [] } }]);
+  const node = await fakeNode(t, () => [status, {}, { nodes: [], members: { nodes: [] } }]);
   // This is no loopback address by its name, but it reaches the server on this machine.
   const words = ['node', 'list', '--management', node.address.replace('127.0.0.1', '0.0.0.0')];
   assert.equal((await runCli(words, '', { CAIRN_TOKEN: 'secret' })).code, 0);
