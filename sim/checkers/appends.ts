@@ -9,7 +9,7 @@ const RULE = 'appends-have-no-gaps';
 /** The records of retries expire after a day, which passes at once if a clock is that far ahead. */
 const RETENTION = 23 * 3_600_000 * REVISIONS_PER_MS;
 /** The value that a transaction across partitions puts under a number that no append has taken yet. */
-export const SQUATTER = '"squatter"';
+export const SQUATTER = '-1';
 
 export interface RoomKeys {
   /** The key of a `RoomValue`. */
