@@ -110,7 +110,7 @@ async function checkEntries(folder: string): Promise<void> {
       '/client': 'client/index',
       '/keyv': 'client/keyv',
       '/unstorage': 'client/unstorage',
-      '/plugin': 'plugin/index',
+      '/plugin': 'plugins/runtime/index',
     };
     for (const [entry, name] of Object.entries(modules)) {
       const own = await import('./node_modules/cairn-kv/dist/src/' + name + '.js');

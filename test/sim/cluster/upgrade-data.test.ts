@@ -19,7 +19,10 @@ const BOTH_WAYS = /is at cluster version 17.*`cairn cluster upgrade`.*copy their
 async function running(t: TestContext, seed = 1, nodes = 3): Promise<StagedCluster> {
   const world = new StagedCluster(seed, { nodes, groups: 2 });
   t.after(() => world.cluster.stopAll());
+  // The log of an old cluster has no map with a later version.
+  for (const host of world.cluster.hosts) host.highestVersion = LOWEST_VERSION;
   await world.start();
+  for (const host of world.cluster.hosts) host.highestVersion = HIGHEST_VERSION;
   assert.equal(await world.run(world.put(world.host('n1'), 'a', 'stored')), 'ok');
   return world;
 }
@@ -97,7 +100,7 @@ test('--upgrade-data changes nothing at the lowest version or later', async (t) 
   setUpgradeData(host, true);
   await world.start();
   assert.deepEqual(storedIdentity(host), before);
-  assert.equal(before.clusterVersion, HIGHEST_VERSION);
+  assert.equal(before.clusterVersion, LOWEST_VERSION);
 });
 
 /** The node's hello becomes that of a release that can run today's version, in a cluster that was never raised. */
