@@ -58,7 +58,8 @@ import { NodeNetwork } from './platform/network/node-network.js';
 import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/network/node-tls.js';
 import { startPageReaderThread } from './platform/threads/page-reader-thread.js';
-import { PiscinaExecutor } from './platform/threads/piscina-executor.js';
+import { readThreadCode } from './platform/threads/thread-code.js';
+import { ThreadExecutor } from './platform/threads/thread-executor.js';
 import { NodePluginProcesses } from './platform/plugins/plugin-process.js';
 import { probeHandles } from './platform/network/plain-sockets.js';
 import { sendQueueBytes } from './platform/network/send-queues.js';
@@ -120,7 +121,7 @@ const VERSION = (
 const CLOSING_MS = 500;
 /** An edge ends the threads of a pool that has had no job for this long. */
 const EDGE_IDLE_MS = 5000;
-const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
+const createPoolThread = readThreadCode('lsm-worker');
 
 /**
  * Starts one node from its configuration, with the real disk, clock, network and threads. Rejects
@@ -222,7 +223,7 @@ interface ProcessParts {
   readonly machine: Machine;
   readonly ports: { disk: NodeDisk; clock: NodeClock; random: NodeRandom; logger: Logger; queuePool: QueuePool };
   readonly tls: NodeTls | null;
-  readonly executor: PiscinaExecutor<NodeJobs>;
+  readonly executor: ThreadExecutor<NodeJobs>;
   readonly descriptors: DescriptorReserve;
   readonly memory: MemoryBudget;
   readonly gate: RequestGate;
@@ -265,14 +266,13 @@ async function openReopeningNode(
     },
     isHolding: () => gate.isHolding,
     ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
-    // The process can't end while its threads are loading, so the node connects to others only
-    // after that.
-    onOpened: () => executor.loaded,
-    onFatal: (error) => void executor.loaded.then(() => onFatal(error)),
+    onFatal,
     onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
     backups: { openTarget, compressor: new GzipCompressor() },
     feeds: { sinks: new NodeSinks({ allow: config.feedAllow, dataDir: config.dataDir, clock }) },
   };
+  const onReaderFailure = (error: unknown): void =>
+    logger.warn({ error: String(error) }, "the block reader's thread has failed, so reads from tables are slower");
   const node = await ReopeningNode.open({
     ...ports,
     gate,
@@ -285,7 +285,7 @@ async function openReopeningNode(
         isStartStored: previous?.timelines.isStored === true,
         closedLogEnd: previous?.log.end,
         logWriter: new LogThreadWriter(),
-        ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
+        ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread(onReaderFailure) }),
       }),
     // The next opening needs the metadata files, and only this node can still rewrite them.
     beforeClose: ({ integrity }) => integrity.beforeStop(),
@@ -357,9 +357,9 @@ async function startServing(
   node.serve(served);
 }
 
-function executorOf(config: Config): PiscinaExecutor<NodeJobs> {
-  return new PiscinaExecutor<NodeJobs>({
-    workerUrl: LSM_WORKER,
+function executorOf(config: Config): ThreadExecutor<NodeJobs> {
+  return new ThreadExecutor<NodeJobs>({
+    createThread: createPoolThread,
     backgroundThreads: config.workers,
     scanThreads: Math.max(1, config.scanWorkers),
     ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),

@@ -9,16 +9,17 @@ import { machineLimits } from '../src/platform/process/machine-limits.js';
 import { isAtLimit, isNearLimit, isSmallLimit, workerCollector } from '../src/platform/process/pressure-collection.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
 import { jobAnswerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
+import { serveJobs } from '../src/platform/threads/thread-pool.js';
 import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js';
 import { NodeRandom } from '../src/platform/node-random.js';
-import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
+import type { PoolWorkerData } from '../src/platform/threads/thread-executor.js';
 import { indexMorsel as computeIndexRows, type IndexMorselInput } from '../src/database/indexes/index-job.js';
 import { queryMorsel as collect, type QueryMorselInput } from '../src/database/queries/morsel-job.js';
 import { splitJobSteps, type SplitJobInput } from '../src/database/splits/split-job.js';
 import { reduceScan as reduce, type ReduceScanInput } from '../src/database/reads/pool/scan-job.js';
 
-/** The module of the pool's workers. It exports one function for each job of NodeJobs. */
+/** The module of the pool's workers. It has one function for each job of NodeJobs. */
 const disk = new NodeSyncDisk();
 const random = new NodeRandom();
 const jobs = createEngineJobs(disk, random);
@@ -99,27 +100,27 @@ async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer
 
 type Task<Name extends keyof EngineJobs> = { readonly input: EngineJobs[Name]['input'] };
 
-export function flush({ input }: Task<'flush'>): Promise<JobAnswer> {
+function flush({ input }: Task<'flush'>): Promise<JobAnswer> {
   return answerOfSteps(engineJobSteps.flush(disk, random, input));
 }
 
-export function compactionSlice({ input }: Task<'compactionSlice'>): Promise<JobAnswer> {
+function compactionSlice({ input }: Task<'compactionSlice'>): Promise<JobAnswer> {
   return answerOfSteps(engineJobSteps.compactionSlice(disk, random, input));
 }
 
-export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): Promise<JobAnswer> {
+function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): Promise<JobAnswer> {
   return answerOfSteps(engineJobSteps.buildSnapshotTable(disk, random, input));
 }
 
-export function splitSlice({ input }: { readonly input: SplitJobInput }): Promise<JobAnswer> {
+function splitSlice({ input }: { readonly input: SplitJobInput }): Promise<JobAnswer> {
   return answerOfSteps(splitJobSteps(disk, random, input));
 }
 
-export function verifyTable({ input }: Task<'verifyTable'>): Promise<JobAnswer> {
+function verifyTable({ input }: Task<'verifyTable'>): Promise<JobAnswer> {
   return answerOfSteps(engineJobSteps.verifyTable(disk, random, input));
 }
 
-export function sampleGarbage({ input }: Task<'sampleGarbage'>): JobAnswer {
+function sampleGarbage({ input }: Task<'sampleGarbage'>): JobAnswer {
   return collected(jobAnswerOf(() => jobs.sampleGarbage(input)));
 }
 
@@ -140,46 +141,66 @@ function answerOfBackupPart(work: () => unknown): JobAnswer {
 
 type BackupTask<Name extends keyof BackupJobs> = { readonly input: BackupJobs[Name]['input'] };
 
-export function copyKeys({ input }: BackupTask<'copyKeys'>): JobAnswer {
+function copyKeys({ input }: BackupTask<'copyKeys'>): JobAnswer {
   return answerOfBackupPart(() => backupJobs.copyKeys(input));
 }
 
-export function readChunk({ input }: BackupTask<'readChunk'>): JobAnswer {
+function readChunk({ input }: BackupTask<'readChunk'>): JobAnswer {
   return answerOfBackupPart(() => backupJobs.readChunk(input));
 }
 
-export function joinChunks({ input }: BackupTask<'joinChunks'>): JobAnswer {
+function joinChunks({ input }: BackupTask<'joinChunks'>): JobAnswer {
   return answerOfBackupPart(() => backupJobs.joinChunks(input));
 }
 
-export function packPart({ input }: BackupTask<'packPart'>): JobAnswer {
+function packPart({ input }: BackupTask<'packPart'>): JobAnswer {
   return answerOfBackupPart(() => backupJobs.packPart(input));
 }
 
-export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {
+function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {
   return answerOfPart(() => reduce(disk, input));
 }
 
-export function queryMorsel({ input }: { readonly input: QueryMorselInput }): JobAnswer {
+function queryMorsel({ input }: { readonly input: QueryMorselInput }): JobAnswer {
   return answerOfPart(() => collect(disk, input));
 }
 
-export function indexMorsel({ input }: { readonly input: IndexMorselInput }): JobAnswer {
+function indexMorsel({ input }: { readonly input: IndexMorselInput }): JobAnswer {
   return answerOfPart(() => computeIndexRows(disk, input));
 }
 
-export function checkValues({ input }: { readonly input: SchemaJobs['checkValues']['input'] }): JobAnswer {
+function checkValues({ input }: { readonly input: SchemaJobs['checkValues']['input'] }): JobAnswer {
   return jobAnswerOf(() => schemaJobs.checkValues(input));
 }
 
-export function convertSchema({ input }: { readonly input: SchemaJobs['convertSchema']['input'] }): JobAnswer {
+function convertSchema({ input }: { readonly input: SchemaJobs['convertSchema']['input'] }): JobAnswer {
   return jobAnswerOf(() => schemaJobs.convertSchema(input));
 }
 
-export function compileSchema({ input }: { readonly input: SchemaJobs['compileSchema']['input'] }): JobAnswer {
+function compileSchema({ input }: { readonly input: SchemaJobs['compileSchema']['input'] }): JobAnswer {
   return jobAnswerOf(() => schemaJobs.compileSchema(input));
 }
 
-export function prepareArena({ input }: Task<'prepareArena'>): JobAnswer {
+function prepareArena({ input }: Task<'prepareArena'>): JobAnswer {
   return jobAnswerOf(() => jobs.prepareArena(input));
 }
+
+serveJobs({
+  flush,
+  compactionSlice,
+  buildSnapshotTable,
+  splitSlice,
+  verifyTable,
+  sampleGarbage,
+  copyKeys,
+  readChunk,
+  joinChunks,
+  packPart,
+  reduceScan,
+  queryMorsel,
+  indexMorsel,
+  checkValues,
+  convertSchema,
+  compileSchema,
+  prepareArena,
+});

@@ -10,7 +10,8 @@ import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
 import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeDisk } from '../../src/platform/disk/node-disk.js';
-import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
+import { readThreadCode } from '../../src/platform/threads/thread-code.js';
+import { ThreadExecutor } from '../../src/platform/threads/thread-executor.js';
 
 /**
  * Compares the engine with classic-level (LevelDB):
@@ -88,8 +89,8 @@ async function manyGets(count: number, get: (i: number) => Promise<unknown>): Pr
 }
 
 /** One for all rounds: starting its threads takes as long as storing 200,000 entries. */
-const executor = new PiscinaExecutor<EngineJobs>({
-  workerUrl: new URL('../../workers/lsm-worker.js', import.meta.url),
+const executor = new ThreadExecutor<EngineJobs>({
+  createThread: readThreadCode('lsm-worker'),
   backgroundThreads: 1,
 });
 

@@ -10,7 +10,8 @@ import { LATEST, makeRowKey, readSpace, SPACE_BYTES, spaceOf, USER_DATA } from '
 import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeDisk } from '../../src/platform/disk/node-disk.js';
-import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
+import { readThreadCode } from '../../src/platform/threads/thread-code.js';
+import { ThreadExecutor } from '../../src/platform/threads/thread-executor.js';
 
 /**
  * Compares two orders of the tree: by partition first, as it is, and by user key alone.
@@ -31,8 +32,8 @@ const KEYS = Number(flags.keys);
 
 const keyOf = (index: number): Uint8Array => Buffer.from(`key:${String(index).padStart(12, '0')}`);
 const keys = Array.from({ length: KEYS }, (_, index) => keyOf(index));
-const executor = new PiscinaExecutor<EngineJobs>({
-  workerUrl: new URL('../../workers/lsm-worker.js', import.meta.url),
+const executor = new ThreadExecutor<EngineJobs>({
+  createThread: readThreadCode('lsm-worker'),
   backgroundThreads: 1,
 });
 

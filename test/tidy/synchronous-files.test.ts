@@ -44,6 +44,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'platform/secrets/read-keys',
     'platform/secrets/token-file',
     'platform/threads/block-reader-thread',
+    'platform/threads/thread-code',
     'replication/cluster/members/copies/runs-file',
     'replication/cluster/members/join-cluster',
     'server/config/config-file',

@@ -7,10 +7,10 @@
 // samples. The thread runs only while a client may be disconnected.
 
 import type { Socket } from 'node:net';
-import { Worker } from 'node:worker_threads';
-import { SMALL_HEAP } from '../threads/worker-heap.js';
+import type { Worker } from 'node:worker_threads';
+import { readThreadCode } from '../threads/thread-code.js';
 
-const ENTRY = new URL('../../../bundle/workers/send-queues.js', import.meta.url);
+const createThread = readThreadCode('send-queues');
 /** The thread ends when nobody has asked for this long. */
 const IDLE_MS = 5000;
 
@@ -44,7 +44,7 @@ function startSampling(): NodeJS.Timeout {
 
 function startThread(): Worker | null {
   try {
-    return new Worker(ENTRY, { name: 'cairn-send-queues', resourceLimits: SMALL_HEAP });
+    return createThread();
   } catch {
     // The process is at its limit of threads.
     return null;

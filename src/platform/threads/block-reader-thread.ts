@@ -5,8 +5,7 @@ import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader
 import { descriptorLimit } from '../disk/descriptor-reserve.js';
 import { ThreadStarter } from './thread-starter.js';
 
-const ENTRY = new URL('../../../bundle/workers/block-reader.js', import.meta.url);
-export const BLOCK_READER_THREADS: ThreadStarter = new ThreadStarter(ENTRY, 'cairn-block-reader');
+export const BLOCK_READER_THREADS: ThreadStarter = new ThreadStarter('block-reader');
 /** Under a low limit, the thread's open files would otherwise cause a shortage of descriptors that never ends. */
 const DESCRIPTOR_SHARE = 1 / 64;
 
@@ -14,21 +13,34 @@ const DESCRIPTOR_SHARE = 1 / 64;
 export class NodeBlockReaderThread implements BlockReaderThread {
   onProgress: () => void = () => undefined;
   onEnd: () => void = () => undefined;
+  readonly #onFailure: (error: unknown) => void;
+  /** The limit is read here, because the thread may start while the node serves requests. */
+  readonly #maxOpenFiles = Math.ceil(DESCRIPTOR_SHARE * descriptorLimit());
   #words = new Int32Array(new SharedArrayBuffer(0));
   #worker: Worker | null = null;
   #exited: Promise<void> = Promise.resolve();
 
+  /** `onFailure` is called if the thread dies or cannot start. The main thread then reads blocks through `Disk`. */
+  constructor(onFailure: (error: unknown) => void = () => undefined) {
+    this.#onFailure = onFailure;
+  }
+
   start(job: BlockReaderJob): void {
     assert(this.#worker === null, 'a block reader is started once');
     this.#words = new Int32Array(job.slots);
-    const worker = BLOCK_READER_THREADS.start({
-      ...job,
-      maxOpenFiles: Math.ceil(DESCRIPTOR_SHARE * descriptorLimit()),
-    });
+    try {
+      this.#adopt(BLOCK_READER_THREADS.start({ ...job, maxOpenFiles: this.#maxOpenFiles }));
+    } catch (error) {
+      this.#onFailure(error);
+      this.onEnd();
+    }
+  }
+
+  #adopt(worker: Worker): void {
     this.#worker = worker;
     worker.on('message', () => this.onProgress());
-    // The `exit` event follows. The main thread then reads blocks through `Disk`.
-    worker.on('error', () => undefined);
+    // The `exit` event follows.
+    worker.on('error', this.#onFailure);
     this.#exited = new Promise((resolve) => {
       worker.on('exit', () => {
         this.onEnd();

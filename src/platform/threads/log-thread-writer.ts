@@ -5,8 +5,7 @@ import { DiskError } from '../../ports/disk.js';
 import type { LogThreadMessage, LogWriter, LogWriterJob } from '../../ports/log-writer.js';
 import { ThreadStarter } from './thread-starter.js';
 
-const ENTRY = new URL('../../../bundle/workers/log-thread.js', import.meta.url);
-export const LOG_THREADS: ThreadStarter = new ThreadStarter(ENTRY, 'cairn-log');
+export const LOG_THREADS: ThreadStarter = new ThreadStarter('log-thread');
 
 /**
  * The log's writer on a thread of its own. The thread sleeps in `Atomics.wait`. It reports progress

@@ -1,13 +1,12 @@
-import { Worker } from 'node:worker_threads';
 import type { MessageThread, ThreadListener } from '../../ports/message-thread.js';
 import type { Page, PageMessage } from '../../storage/engine/pages/page-protocol.js';
-import { SMALL_HEAP } from './worker-heap.js';
+import { readThreadCode } from './thread-code.js';
 
-const ENTRY = new URL('../../../bundle/workers/page-reader.js', import.meta.url);
+const createThread = readThreadCode('page-reader');
 
 /** Starts workers/page-reader.ts. The thread keeps the process alive until it is stopped. */
 export function startPageReaderThread(listener: ThreadListener<Page | null>): MessageThread<PageMessage> {
-  const worker = new Worker(ENTRY, { name: 'cairn-page-reader', resourceLimits: SMALL_HEAP });
+  const worker = createThread();
   worker.on('message', (page: Page | null) => listener.onReply(page));
   let failure: Error | null = null;
   worker.on('error', (error: Error) => (failure = error));

@@ -1,16 +1,16 @@
-import { Worker } from 'node:worker_threads';
-import { SMALL_HEAP } from './worker-heap.js';
+import type { Worker } from 'node:worker_threads';
+import { readThreadCode, type ThreadFactory } from './thread-code.js';
 
 /**
  * Starts threads that get their job as their first message. On a busy machine a thread loads for hundreds of
  * milliseconds, so a node that is about to reopen preloads the threads of its successor.
  */
 export class ThreadStarter {
-  readonly #create: () => Worker;
+  readonly #create: ThreadFactory;
   #preloaded: Worker | null = null;
 
-  constructor(entry: URL, name: string) {
-    this.#create = () => new Worker(entry, { name, resourceLimits: SMALL_HEAP });
+  constructor(name: string) {
+    this.#create = readThreadCode(name);
   }
 
   /** The thread does not keep the process alive. If it fails, `start` creates another thread. */

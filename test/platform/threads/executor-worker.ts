@@ -1,9 +1,10 @@
 import { threadId } from 'node:worker_threads';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
 import { jobAnswerOf, type JobAnswer } from '../../../src/platform/threads/job-errors.js';
+import { serveJobs } from '../../../src/platform/threads/thread-pool.js';
 import { DiskError } from '../../../src/ports/disk.js';
 
-/** The worker of piscina-executor.test.ts. */
+/** The worker of thread-executor.test.ts. */
 export type TestJobs = {
   echo: { input: string; output: string };
   /** Waits until the first word is not 0, then appends its own number to the list behind it. */
@@ -15,11 +16,11 @@ export type TestJobs = {
 
 type Task<Name extends keyof TestJobs> = { readonly input: TestJobs[Name]['input'] };
 
-export function echo({ input }: Task<'echo'>): JobAnswer {
+function echo({ input }: Task<'echo'>): JobAnswer {
   return jobAnswerOf(() => input);
 }
 
-export function append({ input }: Task<'append'>): JobAnswer {
+function append({ input }: Task<'append'>): JobAnswer {
   return jobAnswerOf(() => {
     const words = new Int32Array(input.shared);
     Atomics.wait(words, 0, 0);
@@ -28,7 +29,7 @@ export function append({ input }: Task<'append'>): JobAnswer {
   });
 }
 
-export function fail({ input }: Task<'fail'>): JobAnswer {
+function fail({ input }: Task<'fail'>): JobAnswer {
   return jobAnswerOf(() => {
     if (input === 'disk') throw new DiskError('ENOSPC', 'write', '/data/a: b.sst');
     if (input === 'corruption') throw new CorruptionError('table 7', 'a checksum', 'another');
@@ -37,10 +38,12 @@ export function fail({ input }: Task<'fail'>): JobAnswer {
   });
 }
 
-export function thread(_task: Task<'thread'>): JobAnswer {
+function thread(_task: Task<'thread'>): JobAnswer {
   return jobAnswerOf(() => threadId);
 }
 
-export function die(_task: Task<'die'>): JobAnswer {
+function die(_task: Task<'die'>): JobAnswer {
   process.exit(7);
 }
+
+serveJobs({ echo, append, fail, thread, die });

@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
 import { CairnError } from '../../../src/base/errors.js';
-import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
+import { ThreadExecutor, type ThreadExecutorOptions } from '../../../src/platform/threads/thread-executor.js';
 import { DiskError } from '../../../src/ports/disk.js';
 import type { TestJobs } from './executor-worker.js';
 
-const executors: PiscinaExecutor<TestJobs>[] = [];
+const executors: ThreadExecutor<TestJobs>[] = [];
 after(() => Promise.all(executors.map((executor) => executor.close())));
 
-function newExecutor(options: { readonly idleMs?: number } = {}): PiscinaExecutor<TestJobs> {
-  const workerUrl = new URL('./executor-worker.js', import.meta.url);
-  const executor = new PiscinaExecutor<TestJobs>({ workerUrl, backgroundThreads: 1, ...options });
+const createThread = (): Worker => new Worker(new URL('./executor-worker.js', import.meta.url));
+
+function newExecutor(options: Partial<ThreadExecutorOptions> = {}): ThreadExecutor<TestJobs> {
+  const executor = new ThreadExecutor<TestJobs>({ createThread, backgroundThreads: 1, ...options });
   executors.push(executor);
   return executor;
 }
@@ -86,23 +88,38 @@ test('after close a job is rejected as unavailable', async () => {
   await assert.rejects(executor.run('echo', 'late', 'urgent'), { code: 'unavailable' });
 });
 
-for (const priority of ['scan', 'bulk'] as const) {
-  test(
-    `${priority} jobs are rejected if no thread can start, instead of waiting for ever`,
-    { timeout: 20_000 },
-    async () => {
-      const workerUrl = new URL('./missing-worker.js', import.meta.url);
-      // With `idleMs`, no pool of another priority starts.
-      const executor = new PiscinaExecutor<TestJobs>({
-        workerUrl,
-        backgroundThreads: 1,
-        scanThreads: 2,
-        idleMs: 60_000,
-      });
-      executors.push(executor);
+test('a thread starts only for a job that finds no idle thread', async () => {
+  let started = 0;
+  const executor = newExecutor({ createThread: () => (started++, createThread()), backgroundThreads: 3 });
+  assert.equal(started, 0);
+  for (let i = 0; i < 3; i++) await executor.run('echo', '', 'background');
+  assert.equal(started, 1);
+  await Promise.all(Array.from({ length: 5 }, () => executor.run('echo', '', 'background')));
+  assert.equal(started, 3);
+});
+
+test('close lets the job of a starting thread finish, and rejects the waiting job', async () => {
+  const executor = newExecutor();
+  const running = executor.run('echo', 'running', 'urgent');
+  const rejected = assert.rejects(executor.run('echo', 'waiting', 'urgent'), { code: 'unavailable' });
+  await Promise.all([executor.close(), rejected]);
+  assert.equal(await running, 'running');
+});
+
+const FAILING_STARTS = {
+  'while it loads': () => new Worker(new URL('./missing-worker.js', import.meta.url)),
+  'in its constructor': () => new Worker('no path'),
+};
+for (const [when, createFailing] of Object.entries(FAILING_STARTS)) {
+  test(`jobs are rejected if their thread fails ${when}, and run when threads start again`, async () => {
+    let create: () => Worker = createFailing;
+    const executor = newExecutor({ createThread: () => create(), scanThreads: 2 });
+    for (const priority of ['urgent', 'background', 'scan', 'bulk'] as const) {
+      create = createFailing;
       const rejected = (): Promise<void> => assert.rejects(executor.run('echo', '', priority), { code: 'unavailable' });
-      await Promise.all(Array.from({ length: 6 }, rejected));
-      await rejected();
-    },
-  );
+      await Promise.all(Array.from({ length: 3 }, rejected));
+      create = createThread;
+      assert.equal(await executor.run('echo', 'again', priority), 'again');
+    }
+  });
 }

@@ -1,0 +1,133 @@
+import { getPriority } from 'node:os';
+import { CairnError } from '../../base/errors.js';
+import type { Executor, JobMap, JobPriority } from '../../ports/executor.js';
+import { countFailedOpen } from '../disk/failed-opens.js';
+import { failureToError, type JobAnswer } from './job-errors.js';
+import type { ThreadFactory } from './thread-code.js';
+import { ThreadPool } from './thread-pool.js';
+
+export interface ThreadExecutorOptions {
+  /** Starts a thread that calls `serveJobs`. Its `workerData` is PoolWorkerData. */
+  readonly createThread: ThreadFactory;
+  /** Threads for background jobs, at least 1. Urgent jobs have one. */
+  readonly backgroundThreads: number;
+  /** For scans, and as many for bulk jobs. Default: as many as for background jobs. */
+  readonly scanThreads?: number;
+  /** For a node that must be small: each pool ends when it has had no job for this long. Default: IDLE_MS. */
+  readonly idleMs?: number;
+}
+
+interface Pool {
+  readonly threads: ThreadPool;
+  /** The number of running and waiting jobs. */
+  jobs: number;
+  idleTimer: NodeJS.Timeout | undefined;
+}
+
+export interface PoolWorkerData {
+  readonly niceness: number;
+}
+
+/**
+ * The niceness of background jobs. Measured with all cores busy, compactions back to back and PUTs
+ * at half the maximum rate: PUT p99 was 8 s with workers at normal priority, 0.35 to 2.4 s at this
+ * one. Flushes have a thread at normal priority, because writes wait for them.
+ */
+const BACKGROUND_NICENESS = 10;
+/**
+ * Scans are this much nicer than the process. A client waits for them, so on a busy core they get a
+ * fifth of the time, and requests keep the rest.
+ */
+const SCAN_NICENESS_STEP = 6;
+const MAX_NICENESS = 19;
+/** Threads keep the buffers and the garbage of their last job, so these pools end after this long without a job. */
+const IDLE_MS: Readonly<Partial<Record<JobPriority, number>>> = { scan: 60_000, bulk: 10_000 };
+
+/** Runs jobs on pools of threads, one pool for each priority. A node that has no job has none of these threads. */
+export class ThreadExecutor<Jobs extends JobMap> implements Executor<Jobs> {
+  readonly #options: ThreadExecutorOptions;
+  readonly #pools = new Map<JobPriority, Pool>();
+  /** Resolves when the pools that were ended so far are gone. */
+  #ended: Promise<unknown> = Promise.resolve();
+  #closed = false;
+
+  constructor(options: ThreadExecutorOptions) {
+    this.#options = options;
+  }
+
+  async run<Name extends keyof Jobs & string>(
+    name: Name,
+    input: Jobs[Name]['input'],
+    priority: JobPriority,
+  ): Promise<Jobs[Name]['output']> {
+    if (this.#closed)
+      throw new CairnError(
+        'unavailable',
+        `the background job ${name} was not started, because the worker threads are closed`,
+      );
+    let answer: JobAnswer;
+    try {
+      answer = await this.#runOn(priority, name, input);
+    } catch (cause) {
+      // Jobs return their own errors, so this one is the pool's: the worker died or could not start, or the pool is
+      // closing.
+      const why = cause instanceof Error ? cause.message : String(cause);
+      // A thread needs file descriptors to start. The node closes connections if the store keeps finding none.
+      if (why.includes('EMFILE')) countFailedOpen();
+      throw new CairnError(
+        'unavailable',
+        `the background job ${name} failed, because its worker thread died or could not start (${why})`,
+        { cause },
+      );
+    }
+    if (!answer.ok) throw failureToError(answer.failure);
+    return answer.output;
+  }
+
+  /** Running jobs finish; waiting jobs are rejected. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    for (const [priority, pool] of this.#pools) this.#end(priority, pool);
+    await this.#ended;
+  }
+
+  async #runOn(priority: JobPriority, name: string, input: unknown): Promise<JobAnswer> {
+    const { backgroundThreads, scanThreads = backgroundThreads } = this.#options;
+    // A small node has no memory for a further thread.
+    if (priority === 'bulk' && scanThreads === 1) return this.#runOn('background', name, input);
+    const idleMs = this.#options.idleMs ?? IDLE_MS[priority];
+    const pool = this.#pools.get(priority) ?? this.#start(priority);
+    clearTimeout(pool.idleTimer);
+    pool.jobs++;
+    try {
+      return await pool.threads.run(name, input);
+    } finally {
+      if (--pool.jobs === 0 && idleMs !== undefined) {
+        pool.idleTimer = setTimeout(() => this.#end(priority, pool), idleMs).unref();
+      }
+    }
+  }
+
+  /** The next job of this priority starts a new pool. */
+  #end(priority: JobPriority, pool: Pool): void {
+    if (this.#pools.get(priority) !== pool) return;
+    this.#pools.delete(priority);
+    clearTimeout(pool.idleTimer);
+    this.#ended = Promise.all([this.#ended, pool.threads.close()]).then(() => undefined);
+  }
+
+  #start(priority: JobPriority): Pool {
+    const { createThread, backgroundThreads, scanThreads = backgroundThreads } = this.#options;
+    const scan = Math.min(MAX_NICENESS, getPriority() + SCAN_NICENESS_STEP);
+    const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan, bulk: BACKGROUND_NICENESS }[priority];
+    const maxThreads = { urgent: 1, background: backgroundThreads, scan: scanThreads, bulk: scanThreads }[priority];
+    const workerData: PoolWorkerData = { niceness };
+    const pool: Pool = {
+      threads: new ThreadPool(() => createThread(workerData), maxThreads),
+      jobs: 0,
+      idleTimer: undefined,
+    };
+    this.#pools.set(priority, pool);
+    return pool;
+  }
+}

@@ -1,0 +1,96 @@
+// Most threads start long after their node, so these tests change the files of the package under a running node.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import fs from 'node:fs';
+import modules from 'node:module';
+import path from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CairnClient } from '../../src/client/index.js';
+import { projectRoot } from '../tidy/source-tree.js';
+import { afterwards, temporaryDirectory } from './data-directory.js';
+import { FailedStartError, startServer, type ServerProcess } from './server-process.js';
+
+const COMMAND = 'dist/src/cli/cairn.js';
+/** The packages with the native libraries that threads load. */
+const NATIVE = ['lz4-napi', '@antoniomuso', '@node-rs'];
+const SMALL_MEMTABLE = ['--memtable-size-mb', '1'];
+
+/** Copies what a node and its threads load, and links the other packages. */
+function install(t: TestContext): string {
+  const folder = temporaryDirectory(t);
+  const packages = fs.readdirSync(path.join(projectRoot(), 'node_modules'));
+  const copied = ['package.json', COMMAND, 'dist/bundle', 'dist/console'];
+  for (const file of [...copied, ...NATIVE.map((name) => `node_modules/${name}`)])
+    fs.cpSync(path.join(projectRoot(), file), path.join(folder, file), { recursive: true });
+  for (const name of packages.filter((each) => !NATIVE.includes(each)))
+    fs.symlinkSync(path.join(projectRoot(), 'node_modules', name), path.join(folder, 'node_modules', name));
+  return folder;
+}
+
+function clientOf(t: TestContext, node: ServerProcess): CairnClient {
+  const client = new CairnClient({ endpoints: [`${node.host}:${node.clientPort}`] });
+  afterwards(t, () => client.close());
+  return client;
+}
+
+const CHANGES: Readonly<Record<string, (folder: string) => void>> = {
+  removed: (folder) => fs.rmSync(folder, { recursive: true }),
+  replaced(folder) {
+    for (const name of ['dist/bundle', ...NATIVE.map((each) => `node_modules/${each}`)]) {
+      for (const entry of fs.readdirSync(path.join(folder, name), { recursive: true, withFileTypes: true })) {
+        if (!entry.isFile()) continue;
+        // Like npm, this makes new files. Writing into a loaded library would crash any program.
+        fs.rmSync(path.join(entry.parentPath, entry.name));
+        fs.writeFileSync(path.join(entry.parentPath, entry.name), 'throw new Error("code of another release");');
+      }
+    }
+  },
+};
+
+for (const [name, change] of Object.entries(CHANGES)) {
+  test(`a node whose package is ${name} before its first job flushes, compacts and reads tables`, async (t) => {
+    const [folder, dataDir] = [install(t), temporaryDirectory(t)];
+    const node = await startServer(dataDir, SMALL_MEMTABLE, {}, '127.0.0.1', path.join(folder, COMMAND));
+    afterwards(t, () => node.stop('SIGKILL'));
+    change(folder);
+    const client = clientOf(t, node);
+    const values = Array.from({ length: 400 }, () => randomBytes(10_000).toString('hex'));
+    for (const [i, value] of values.entries()) await client.put(`key:${(i * 7) % values.length}`, value);
+    const metrics = `http://${node.host}:${node.managementPort}/metrics`;
+    while (!/^cairn_compactions_total\S* [1-9]/m.test(await (await fetch(metrics)).text())) await sleep(50);
+    for (const [i, value] of values.entries())
+      assert.equal((await client.get(`key:${(i * 7) % values.length}`))?.value, value);
+    assert.equal(await node.stop('SIGTERM'), 0);
+    assert.deepEqual(
+      node.lines.filter((line) => line.includes('thread')),
+      [],
+    );
+  });
+}
+
+test("a node does not start if the code of its pool's threads is missing or cut off", async (t) => {
+  const folder = install(t);
+  const worker = path.join(folder, 'dist/bundle/workers/lsm-worker.js');
+  for (const damage of [() => fs.truncateSync(worker, 100_000), () => fs.rmSync(worker)]) {
+    damage();
+    const started = startServer(temporaryDirectory(t), [], {}, '127.0.0.1', path.join(folder, COMMAND));
+    await assert.rejects(
+      started.then((node) => node.stop('SIGKILL')),
+      (error) => error instanceof FailedStartError && error.code === 1 && error.stderr.includes(worker),
+    );
+  }
+});
+
+test('a node has written its compile cache when it serves, and also serves if it can write none', async (t) => {
+  const folder = temporaryDirectory(t);
+  fs.writeFileSync(path.join(folder, 'file'), '');
+  // Not even root can make a folder in a file.
+  for (const home of [path.join(folder, 'file/home'), folder]) {
+    const node = await startServer(temporaryDirectory(t), [], { HOME: home, TMPDIR: home });
+    afterwards(t, () => node.stop('SIGKILL'));
+    await clientOf(t, node).put('a', 1);
+  }
+  if (!('flushCompileCache' in modules)) return t.diagnostic('this Node.js has no compile cache');
+  assert.ok(fs.readdirSync(path.join(folder, 'node-compile-cache'), { recursive: true }).length > 10);
+});
