@@ -61,14 +61,14 @@ test('get loads the client and commander, nothing of the server', (t) => {
   const packages = packagesOf(files).filter((name) => !name.startsWith('@protobufjs/') && name !== 'long');
   assert.deepEqual(packages, ['commander', 'protobufjs']);
   // Each new command can split a shared chunk of the bundle in two.
-  assert.ok(files.length < 88, `${files.length} files: ${files.join(' ')}`);
+  assert.ok(files.length < 84, `${files.length} files: ${files.join(' ')}`);
 });
 
 test('the version and the list of commands load no command', (t) => {
   for (const flag of ['--version', '--help']) {
     const files = loadedBy(t, [flag]);
     assert.deepEqual(packagesOf(files), ['commander']);
-    assert.ok(files.length < 26, `${files.length} files: ${files.join(' ')}`);
+    assert.ok(files.length < 25, `${files.length} files: ${files.join(' ')}`);
   }
 });
 

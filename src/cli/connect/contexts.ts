@@ -1,12 +1,10 @@
 import { statSync } from 'node:fs';
 import path from 'node:path';
 import { parseJsonText } from '../../base/parse-json.js';
-import { makePrivateDirectory } from '../../platform/disk/user-files.js';
 import { readTextFile, rereader } from '../../platform/disk/user-text.js';
 import { isToken } from '../../platform/secrets/token-file.js';
 import { UsageError } from '../exit-code.js';
 import { warn, type Terminal } from '../terminal/output.js';
-import { replaceFile } from './replace-file.js';
 
 /**
  * How to reach one cluster. The members are named as the options of commands, and paths are
@@ -85,18 +83,6 @@ function parse(text: string): Contexts {
     }
   }
   return { current, byName };
-}
-
-/** Replaces the file atomically. Only its owner may read it. */
-export function writeContexts(terminal: Terminal, { current, byName }: Contexts): void {
-  const file = contextsFile(terminal);
-  if (file === null)
-    throw new UsageError(
-      'cannot tell where your saved connection settings (contexts) are stored; set HOME or XDG_CONFIG_HOME',
-    );
-  makePrivateDirectory(path.dirname(file));
-  const text = `${JSON.stringify({ current, contexts: Object.fromEntries(byName) }, null, 2)}\n`;
-  replaceFile(file, text);
 }
 
 /** Throws a UsageError. */

@@ -25,7 +25,8 @@ import { fileExists } from '../../input/file-exists.js';
 import { addTlsOption, tlsOptionsOf } from '../../connect/fetch-node.js';
 import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
-import { contextNamed, readContexts, writeContexts } from '../../connect/contexts.js';
+import { contextNamed, readContexts } from '../../connect/contexts.js';
+import { writeContexts } from '../../connect/write-contexts.js';
 import { changeAccess } from './access-call.js';
 
 type LoginOptions = OutputOptions &

@@ -5,7 +5,8 @@ import { addOutputOption, type OutputOptions } from '../../connect/connection-op
 import { UsageError } from '../../exit-code.js';
 import { PUBLIC_AUTHORITIES, serverNameOf } from '../../connect/fetch-node.js';
 import { say, warn, writeRows, type Terminal } from '../../terminal/output.js';
-import { contextNamed, readContexts, writeContexts, type Context } from '../../connect/contexts.js';
+import { contextNamed, readContexts, type Context } from '../../connect/contexts.js';
+import { writeContexts } from '../../connect/write-contexts.js';
 import { parseUrls } from '../../connect/node-urls.js';
 import { readToken } from '../../connect/token-option.js';
 
