@@ -2,7 +2,7 @@
 // dependencies, and prints its path. It bears the name of the whole package, so that programs import
 // `cairn-kv` or `cairn-kv/client` from either.
 //   client.cjs    the bundle; keyv.cjs and unstorage.cjs are the adapters, which use it
-//   client.js     the same for `import`: one implementation, so that `instanceof` holds between both kinds of modules
+//   client.mjs    the same for `import`: one implementation, so that `instanceof` holds between both kinds of modules
 //   client.d.cts  the types, client.d.ts for `import`; TypeScript's older resolution (`node`) finds them by these names
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -23,14 +23,11 @@ const { CLIENT_ENTRIES, writeCommonJs } = await import('./commonjs.mjs');
 await writeCommonJs(CLIENT_ENTRIES, FOLDER);
 for (const [name, entry] of Object.entries(CLIENT_ENTRIES)) {
   const { default: main, ...named } = await import(pathToFileURL(path.join(root, `${entry}.js`)).href);
-  // The default of a module also has a name, as `import` takes the whole of a CommonJS module for its default.
-  const list = Object.entries(named).flatMap(([each, value]) => [
-    each,
-    ...(value === main ? [`${each} as default`] : []),
-  ]);
-  write(`${name}.js`, `export { ${list.join(', ')} } from './${name}.cjs';\n`);
   const types = `./${entry.replace('dist/', 'types/')}.cjs`;
-  const inTypes = list.filter((each) => each.endsWith(' as default')).map((each) => `export { ${each} } from`);
+  // The default of a module also has a name, as `import` takes the whole of a CommonJS module for its default.
+  const inTypes = Object.keys(named).flatMap((each) =>
+    named[each] === main ? `export { ${each} as default } from` : [],
+  );
   write(`${name}.d.cts`, [`export * from`, ...inTypes].map((line) => `${line} '${types}';\n`).join(''));
   write(`${name}.d.ts`, [`export * from`, ...inTypes].map((line) => `${line} './${name}.cjs';\n`).join(''));
 }
@@ -74,7 +71,7 @@ function readme() {
 
 function filesOf(name) {
   return {
-    import: { types: `./${name}.d.ts`, default: `./${name}.js` },
+    import: { types: `./${name}.d.ts`, default: `./${name}.mjs` },
     require: { types: `./${name}.d.cts`, default: `./${name}.cjs` },
   };
 }

@@ -114,9 +114,10 @@ async function checkEntries(folder: string): Promise<void> {
     };
     for (const [entry, name] of Object.entries(modules)) {
       const own = await import('./node_modules/cairn-kv/dist/src/' + name + '.js');
-      assert.deepEqual({ ...(await import('cairn-kv' + entry)) }, { ...own });
+      const imported = await import('cairn-kv' + entry);
+      assert.deepEqual(Object.keys(imported), Object.keys(own));
       const required = createRequire(import.meta.url)('cairn-kv' + entry);
-      for (const each of Object.keys(own)) assert.equal(required[each], own[each]);
+      for (const each of Object.keys(own)) assert.equal(required[each], imported[each]);
     }
     const require = createRequire(import.meta.resolve('cairn-kv/package.json'));
     for (const name of require('./package.json').bundleDependencies) require(name);`;

@@ -68,7 +68,9 @@ export class NodePluginProcesses implements PluginProcesses {
         tls: certificates === null ? null : pluginTrust(certificates),
         logLevel,
       };
-      const child = spawn(process.execPath, [`--max-old-space-size=${memoryMb}`, WORKER, String(process.pid), name], {
+      // With this condition of package.json, the plugin gets the same modules of the client as its process has loaded.
+      const flags = [`--max-old-space-size=${memoryMb}`, '--conditions=cairn-plugin'];
+      const child = spawn(process.execPath, [...flags, WORKER, String(process.pid), name], {
         stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
         env: withoutOptions(process.env),
         detached: true,
