@@ -135,3 +135,19 @@ test('a miss long ago is forgotten', () => {
   assert.equal(misses.add(1, 0), true);
   assert.equal(misses.add(1, 2 ** 33), false, 'offsets above 4 GiB count whole');
 });
+
+test('a large block of a point read evicts another block only at its second miss', () => {
+  const cache = cacheOf(450_000);
+  const cached = (): number[] => [0, 1, 2].filter((index) => cache.has(0, index));
+  for (const index of [0, 1]) add(cache, 0, index, 200_000);
+  assert.deepEqual(add(cache, 0, 2, 200_000).bytes, bytesOf(0, 2, 200_000));
+  assert.deepEqual(cached(), [0, 1]);
+  add(cache, 0, 2, 200_000);
+  assert.deepEqual(cached(), [1, 2]);
+});
+
+test('a scan caches a large block at its first miss, so that its readahead is not lost', () => {
+  const cache = cacheOf(450_000);
+  for (const index of [0, 1, 2]) add(cache, 0, index, 200_000, 'scan');
+  assert.ok(cache.has(0, 2));
+});
