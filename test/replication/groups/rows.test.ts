@@ -80,3 +80,15 @@ test('an entry that grows row by row is copied only a few times, and keeps littl
   assert.ok(allocatedBytes < 7 * writer.length, `${allocatedBytes} bytes were allocated`);
   assert.ok(slabs.bytes.length <= 1.25 * writer.length);
 });
+
+test('a small row behind a large value does not move the value, also if room was reserved for the value alone', () => {
+  const [key, value] = [{ bytes: Buffer.from('key'), hash: 1 }, new Uint8Array(200_000)];
+  for (const reservedBytes of [0, value.length + 20]) {
+    const writer = new RowWriter().open(new PayloadSlabs(1 << 16));
+    writer.reserve(reservedBytes);
+    writer.put(0, key, value, 0, '');
+    const { buffer } = writer.payload;
+    writer.put(1, key, new Uint8Array(150), 5, '');
+    assert.ok(writer.payload.buffer === buffer);
+  }
+});
