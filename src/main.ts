@@ -49,6 +49,7 @@ import { collectUnderPressure } from './platform/process/pressure-collection.js'
 import { concurrentDiskReads } from './platform/process/machine-limits.js';
 import { JwtKeys } from './platform/secrets/jwt-keys.js';
 import { keepFieldsFast } from './platform/process/fast-fields.js';
+import { disablePretenuring } from './platform/process/pretenuring.js';
 import { keepTicksFast } from './platform/process/fast-ticks.js';
 import { markStart } from './ports/clock.js';
 import { NodeClock } from './platform/node-clock.js';
@@ -439,6 +440,7 @@ async function etcdPortOf(
   descriptors: DescriptorReserve,
 ): Promise<ClientOptions['etcd']> {
   if (etcdPort === null) return null;
+  disablePretenuring();
   const { NodeGrpc } = await import('./platform/grpc/node-grpc.js');
   return { port: etcdPort, grpc: new NodeGrpc({ ...tls?.ofEtcdPort(), descriptors }) };
 }

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
+import { runInThisContext } from 'node:vm';
+import { temporaryDirectory } from '../../integration/data-directory.js';
+import { startInProcess } from '../../integration/node-in-process.js';
+
+/** Whether a new place in the code still makes young objects, after its earlier objects have survived. */
+function staysYoung(): boolean {
+  setFlagsFromString('--allow-natives-syntax');
+  const probe = `(() => {
+    const make = (i) => ({ i, next: null });
+    const kept = [];
+    for (let i = 0; i < 3_000_000; i++) kept.push(make(i));
+    %PrepareFunctionForOptimization(make);
+    make(0);
+    %OptimizeFunctionOnNextCall(make);
+    return [make(0), make(1)].some((object) => %InYoungGeneration(object));
+  })()`;
+  return runInThisContext(probe) as boolean;
+}
+
+test('a node with an etcd port allocates no object directly in the old generation', async (t) => {
+  await (await startInProcess(temporaryDirectory(t), ['--etcd-port', '0'])).stop();
+  assert.ok(staysYoung());
+});
