@@ -65,8 +65,7 @@ export class DiskRead implements RecordReceiver {
   /** Call it before any other call on the service. After a failure, `onEnd` may be called before this returns. */
   begin(onEnd: () => void): void {
     this.#onEnd = onEnd;
-    const { bytes, hash } = this.key;
-    this.#engine.continueLookup(spaceOf(this.group.replicaId, USER_DATA), bytes, hash, LATEST, this);
+    this.#engine.continueLookup(spaceOf(this.group.replicaId, USER_DATA), this.key.bytes, LATEST, this);
   }
 
   recordFound(bytes: Uint8Array | null, start: number, length: number, revision: Revision): void {

@@ -19,7 +19,8 @@ import { PayloadSlabs } from '../../base/payload-slabs.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
-import type { FoundRecord, Hit } from '../../storage/engine/point-read.js';
+import type { Lookup } from '../../storage/engine/lookup.js';
+import type { FoundRecord } from '../../storage/engine/point-read.js';
 import type { RevisionPin } from '../../storage/engine/tree/history.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
@@ -514,10 +515,10 @@ function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Arra
 }
 
 /** Estimates the uncompressed size of the block that a lookup needs. */
-function missingBlockBytes({ blockedTable, blockedOn }: Hit): number {
-  const { index, properties } = blockedTable!.meta;
+function missingBlockBytes({ table, block }: Lookup): number {
+  const { index, properties } = table!.meta;
   const { offsets } = index.arrays;
-  return ((offsets[blockedOn + 1]! - offsets[blockedOn]!) * properties.rawBytes) / index.dataBytes;
+  return ((offsets[block + 1]! - offsets[block]!) * properties.rawBytes) / index.dataBytes;
 }
 
 /** The user's key in an expiry row. */

@@ -15,7 +15,7 @@ import { FlushPipeline } from './memtables/flush-pipeline.js';
 import { MemtableSet } from './memtables/memtable-set.js';
 import type { OpenedTree, TreeFiles } from './open-tree.js';
 import { PagePool } from './pages/page-pool.js';
-import type { Hit } from './point-read.js';
+import type { Lookup } from './lookup.js';
 import { Retry } from './retry.js';
 import { ReplicaTransfers } from './snapshot/replica-transfers.js';
 import { ReplicaSplits } from './split/replica-splits.js';
@@ -29,7 +29,7 @@ import type { OpenTable } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
 
 interface Owner {
-  readonly hit: Hit;
+  readonly hit: Lookup;
   flush(): Promise<void>;
 }
 

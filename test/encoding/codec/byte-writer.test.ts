@@ -50,6 +50,15 @@ test('literals and ranges of sources that come again in any order are appended e
   }
 });
 
+test('ranges of many views of one shared buffer are appended exactly', () => {
+  const arena = new Uint8Array(new SharedArrayBuffer(4000));
+  for (let i = 0; i < arena.length; i++) arena[i] = i % 251;
+  const blocks = Array.from({ length: 10 }, (_, i) => arena.subarray(400 * i, 400 * (i + 1)));
+  const writer = new ByteWriter(1);
+  for (const block of blocks) writer.bytes(block, 7, 101);
+  assert.deepEqual(Buffer.from(writer.view()), Buffer.concat(blocks.map((block) => block.subarray(7, 108))));
+});
+
 test('bytes that form a NaN as a float are copied unchanged', () => {
   const signallingNan = [1, 0, 0, 0, 0, 0, 0xf0, 0x7f];
   const source = Uint8Array.from({ length: 40 }, (_, i) => signallingNan[i % 8]!);

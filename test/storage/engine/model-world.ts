@@ -4,10 +4,11 @@ import { xxHash32 } from '../../../src/base/hash.js';
 import type { Prng } from '../../../sim/prng.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { EngineOptions } from '../../../src/storage/engine/engine-options.js';
-import { ABSENT, FOUND, type Engine } from '../../../src/storage/engine/engine.js';
+import { ABSENT, BLOCKED, FOUND, type Engine } from '../../../src/storage/engine/engine.js';
+import { Lookup } from '../../../src/storage/engine/lookup.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
 import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { emptyGroupState, type GroupState } from '../../../src/storage/lsm/version/version-edit.js';
 import type { SimDisk } from '../../../sim/ports/sim-disk.js';
 import { openHarness, type Harness } from './engine-harness.js';
@@ -126,6 +127,7 @@ export class ModelWorld {
   /** Reads random keys at random revisions and scans all replicas in both directions. */
   async check(): Promise<void> {
     for (let i = 0; i < 10; i++) await this.#checkKey(this.#prng.pick(this.groups), this.#key(), this.#revision());
+    await this.#checkBatch();
     await this.#checkScan(this.#revision());
   }
 
@@ -227,6 +229,33 @@ export class ModelWorld {
     const read = await engine.read(spaceOf(group.replicaId, USER_DATA), key, hash, at);
     const found = read === null || isAbsentAt(read.record, 0, at) ? null : { key, ...read };
     assert.deepEqual(found, expected, `read of ${what}`);
+  }
+
+  async #checkBatch(): Promise<void> {
+    const wanted = Array.from(
+      { length: 10 },
+      () => [this.#prng.pick(this.groups), this.#key(), this.#revision()] as const,
+    );
+    const lookups = wanted.map(([{ replicaId }, key, at], offset) => {
+      const row = makeRowKey(spaceOf(replicaId, USER_DATA), key);
+      const bytes = Buffer.concat([Buffer.alloc(offset, 0xff), row, Buffer.of(0xff)]);
+      return new Lookup(bytes, offset, row.length, xxHash32(key, 0, key.length), at);
+    });
+    this.engine.lookupMany(lookups);
+    const reads = lookups.map(async (lookup) => {
+      const { result, bytes, start, length, revision } = lookup;
+      if (result === BLOCKED) return this.engine.readBlocked(lookup);
+      return result === FOUND ? { record: bytes.slice(start, start + length), revision } : null;
+    });
+    for (const [i, read] of (await Promise.all(reads)).entries()) {
+      const [group, key, at] = wanted[i]!;
+      const found = read === null || isAbsentAt(read.record, 0, at) ? null : { key, ...read };
+      assert.deepEqual(
+        found,
+        this.#truth(group, key, at),
+        `batch with group ${group.groupId} key ${key.join()} at ${at}`,
+      );
+    }
   }
 
   async #checkScan(at: Revision): Promise<void> {

@@ -13,6 +13,7 @@ import type { Revision } from '../../../base/times.js';
 import { DiskError } from '../../../ports/disk.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { BLOCKED, FOUND, type Engine } from '../../../storage/engine/engine.js';
+import type { Lookup } from '../../../storage/engine/lookup.js';
 import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import type { Indexes } from '../../indexes/indexes.js';
@@ -27,7 +28,6 @@ import { behind } from '../planner/allowed-keys.js';
 import { FEW_ROWS } from '../planner/costs.js';
 import type { PointPlan } from '../planner/point-plan.js';
 import { RankView } from '../rank.js';
-import { locationOf, type RecordLocation } from './waiting-rows.js';
 
 /** The attempt waits for one disk read at a time. A planned read is faster beyond this, because it reads ahead. */
 const MAX_WAITS = 4;
@@ -152,7 +152,8 @@ export class PointQuery {
       if (++this.#waits > MAX_WAITS) return null;
       const found = await engine.read(space, key, hash, revision);
       await this.#resume();
-      if (found !== null) this.#offer(page, row, locationOf(found));
+      if (found === null) continue;
+      this.#offer(page, row, { bytes: found.record, start: 0, length: found.record.length, revision: found.revision });
     }
     return page;
   }
@@ -164,7 +165,11 @@ export class PointQuery {
     this.#reader.check();
   }
 
-  #offer(page: PageCollector, row: FoundRow, { bytes, start, length, revision }: RecordLocation): void {
+  #offer(
+    page: PageCollector,
+    row: FoundRow,
+    { bytes, start, length, revision }: Pick<Lookup, 'bytes' | 'start' | 'length' | 'revision'>,
+  ): void {
     if (isAbsentAt(bytes, start, this.#timestamp.revision)) return;
     const item = new CursorItem();
     item.set(bytes, start, length, revision, this.#options.engine.clockSteps);

@@ -5,7 +5,7 @@ import type { Revision } from '../../../base/times.js';
 import { isTombstone } from '../../lsm/record.js';
 import { LATEST } from '../../lsm/row-key.js';
 import { ABSENT, type FindResult } from '../../lsm/table/table-reader.js';
-import type { Hit } from '../point-read.js';
+import type { Lookup } from '../lookup.js';
 import type { MemtableSet } from './memtable-set.js';
 
 /** Rows beyond these limits go into the memtable at once. */
@@ -59,14 +59,11 @@ export class ShortLivedRows {
     keyLength: number,
     hash: number,
     at: Revision,
-    hit: Hit,
+    hit: Lookup,
   ): boolean {
     const row = this.#find(space, key, keyStart, keyLength, hash);
     if (row === null || row.revision > at) return false;
-    hit.bytes = row.bytes;
-    hit.start = row.keyStart + keyLength;
-    hit.length = row.recordLength;
-    hit.revision = row.revision;
+    hit.setFound(row.bytes, row.keyStart + keyLength, row.recordLength, row.revision);
     return true;
   }
 

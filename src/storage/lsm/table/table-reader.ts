@@ -97,10 +97,16 @@ export class TableReader {
     return mayContain(this.meta.filter, rowHash(userKeyHash, readSpace(key, keyStart)));
   }
 
+  /** The block in which the search for the version begins. -1 if the filter or the index rules the version out. */
+  blockFor(key: Uint8Array, keyStart: number, keyLength: number, userKeyHash: number, revision: Revision): number {
+    return this.mayContainRow(key, keyStart, userKeyHash)
+      ? this.meta.index.find(key, keyStart, keyLength, revision)
+      : -1;
+  }
+
   /** The newest version of the row at or below `revision`. Allocates at most a block's handle. */
   find(key: Uint8Array, keyStart: number, keyLength: number, userKeyHash: number, revision: Revision): FindResult {
-    if (!this.mayContainRow(key, keyStart, userKeyHash)) return ABSENT;
-    const at = this.meta.index.find(key, keyStart, keyLength, revision);
+    const at = this.blockFor(key, keyStart, keyLength, userKeyHash, revision);
     return at < 0 ? ABSENT : this.findFrom(at, key, keyStart, keyLength, revision);
   }
 

@@ -1,10 +1,74 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { BLOCKED } from '../../../../src/storage/engine/engine.js';
-import { query, QueryWorld } from '../query-world.js';
+import { test, type TestContext } from 'node:test';
+import { BLOCKED, type Engine } from '../../../../src/storage/engine/engine.js';
+import type { Lookup } from '../../../../src/storage/engine/lookup.js';
+import { keysOf, query, QueryWorld } from '../query-world.js';
 import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.js';
 
-test('`examined` depends neither on the rows of other prefixes nor on which values are on disk', async () => {
+/** Treats the chosen values as if their blocks were not in memory. Returns the batches, and the most reads in flight. */
+function pretendOnDisk(t: TestContext, engine: Engine, isOnDisk: (lookup: Lookup) => boolean) {
+  const seen = { batches: [] as number[], mostReads: 0 };
+  const lookupMany = engine.lookupMany.bind(engine);
+  t.mock.method(engine, 'lookupMany', (lookups: readonly Lookup[]) => {
+    seen.batches.push(lookups.length);
+    lookupMany(lookups);
+    for (const lookup of lookups.filter(isOnDisk)) lookup.result = BLOCKED;
+  });
+  let reads = 0;
+  t.mock.method(engine, 'readBlocked', ({ bytes, start, length, revision }: Lookup) => {
+    seen.mostReads = Math.max(seen.mostReads, ++reads);
+    return Promise.resolve({ record: bytes.slice(start, start + length), revision }).finally(() => reads--);
+  });
+  return seen;
+}
+
+/** Resolves with the world and the keys of the values, in the order of an index. */
+async function indexed(count: number, valueOf: (n: number) => object): Promise<[QueryWorld, string[]]> {
+  const world = await QueryWorld.start(1, { ...ROOMY, maxValueBytes: 64 << 10 });
+  await createIndexes(world, { n: { prefix: '', fields: ['n'] } });
+  const values = valuesOf(count, (n) => ({ n: -n, ...valueOf(n) }));
+  await fill(world, values, 1);
+  return [world, values.map(([key]) => key).reverse()];
+}
+
+const SORTED = { prefix: '', sort: ['n'], index: 'n' };
+
+test('values in memory are looked up in batches, and none beyond the page', async (t) => {
+  const [world, keys] = await indexed(150, () => ({}));
+  const { batches } = pretendOnDisk(t, world.nodes[0]!.engine, () => false);
+  assert.deepEqual(keysOf(await world.run(query(world.service, { ...SORTED, limit: 100 }))), keys.slice(0, 100));
+  assert.deepEqual(batches, [1, 32, 64, 3]);
+});
+
+test('a batch that meets the disk unexpectedly has at most 16 reads in flight', async (t) => {
+  const [world, keys] = await indexed(150, () => ({}));
+  let count = 0;
+  const seen = pretendOnDisk(t, world.nodes[0]!.engine, () => ++count > 40);
+  assert.deepEqual(keysOf(await world.run(query(world.service, { ...SORTED, limit: 150 }))), keys);
+  assert.equal(seen.mostReads, 16);
+});
+
+test('large values that follow small values are not all copied while an earlier value is read', async (t) => {
+  const [world, keys] = await indexed(32, (n) => ({ pad: 'x'.repeat(n < 30 ? 50_000 : 0) }));
+  let count = 0;
+  const { batches } = pretendOnDisk(t, world.nodes[0]!.engine, () => ++count === 2);
+  assert.deepEqual(keysOf(await world.run(query(world.service, { ...SORTED, keysOnly: true }))), keys);
+  assert.deepEqual(batches, [1, 31, 10]);
+});
+
+test('a filter that is slow to match ends its time slice within a batch', async (t) => {
+  const [world, keys] = await indexed(20, () => ({ name: 'a' }));
+  const { batches } = pretendOnDisk(t, world.nodes[0]!.engine, () => false);
+  const { clock } = world.machines[0]!;
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  let extraMs = 0;
+  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + (batches.length > 1 ? (extraMs += 2) : 0));
+  const page = await world.run(query(world.service, { ...SORTED, filter: { name: { $regex: 'a' } } }));
+  assert.deepEqual(keysOf(page), keys);
+  assert.ok(batches[1] === 19 && batches.length > 10, batches.join());
+});
+
+test('`examined` depends neither on the rows of other prefixes nor on which values are on disk', async (t) => {
   const world = await QueryWorld.start(1, ROOMY);
   await createIndexes(world, { n: { prefix: '', fields: ['kind', 'n'] } });
   // The first range fills the page, and the second one replaces all its items.
@@ -16,26 +80,12 @@ test('`examined` depends neither on the rows of other prefixes nor on which valu
   const examined = async (): Promise<unknown> => (await world.run(query(world.service, json))).plan.examined;
   assert.equal(await examined(), 10);
 
-  // Only `read` finds a value, as if no block were in memory.
-  const { engine } = world.nodes[0]!;
-  const [lookup, read] = [engine.lookup.bind(engine), engine.read.bind(engine)];
-  const blocked: typeof lookup = () => BLOCKED;
-  const examinedOnDisk = async (): Promise<unknown> => {
-    engine.lookup = blocked;
-    engine.read = (...key) => {
-      engine.lookup = lookup;
-      const reading = read(...key);
-      engine.lookup = blocked;
-      return reading;
-    };
-    const count = await examined();
-    Object.assign(engine, { lookup, read });
-    return count;
-  };
-  assert.equal(await examinedOnDisk(), 10);
+  const seen = pretendOnDisk(t, world.nodes[0]!.engine, () => true);
+  assert.equal(await examined(), 10);
+  assert.ok(seen.mostReads > 1);
   await fill(
     world,
     valuesOf(180, (n) => ({ kind: 1, n: n / 3 }), 'other:'),
   );
-  assert.equal(await examinedOnDisk(), 10);
+  assert.equal(await examined(), 10);
 });
