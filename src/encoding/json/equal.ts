@@ -1,8 +1,13 @@
 import { equalRanges } from '../../base/bytes.js';
+import { xxHash32 } from '../../base/hash.js';
+import { NINE, ZERO } from '../codec/json-scan.js';
 import { canonicalNumber, sameNumber } from './decimal.js';
 import type { TextValue } from './draft.js';
+import { unescapeInto } from './filter/strings.js';
 import type { JsonText } from './json-text.js';
 import { MemberFinder } from './member-finder.js';
+
+const FNV_PRIME = 0x01000193;
 
 /**
  * Whether two values are equal by RFC 6902 section 4.6: numbers by value, strings by characters
@@ -78,4 +83,34 @@ export function canonicalText(text: JsonText, value: number): string {
   }
   if (text.isNumber(value)) return canonicalNumber(text.source(value));
   return text.isString(value) && text.hasEscapes(value) ? JSON.stringify(text.string(value)) : text.source(value);
+}
+
+/**
+ * A number that equal values share, and that costs far less than their canonical text. It adds up the hashes of all
+ * names and scalars in the value, so the order of members does not matter. Different values may share it too.
+ */
+export function fingerprintOf(text: JsonText, value: number): number {
+  let sum = 0;
+  for (let inner = value, end = text.next(value); inner < end; inner++) {
+    if (text.isString(inner)) sum = (sum + hashOfString(text, inner)) | 0;
+    else if (text.isNumber(inner)) sum = (sum + hashOfNumber(text, inner)) | 0;
+  }
+  return sum;
+}
+
+function hashOfString(text: JsonText, string: number): number {
+  const [start, end] = [text.start(string) + 1, text.end(string) - 1];
+  if (!text.hasEscapes(string)) return xxHash32(text.bytes, start, end - start);
+  const characters = Buffer.allocUnsafe(end - start + 3);
+  return xxHash32(characters, 0, unescapeInto(text.bytes, start, end, characters, end - start));
+}
+
+/** All spellings of a number have the same digits from 1 to 9 before their exponents. */
+function hashOfNumber(text: JsonText, number: number): number {
+  const { bytes } = text;
+  let hash = 0;
+  for (let at = text.start(number), end = text.end(number); at < end && bytes[at]! <= NINE; at++) {
+    if (bytes[at]! > ZERO) hash = Math.imul(hash ^ bytes[at]!, FNV_PRIME);
+  }
+  return hash;
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { JsonText } from '../../../src/encoding/json/json-text.js';
 import { TextValue } from '../../../src/encoding/json/draft.js';
-import { equalValues } from '../../../src/encoding/json/equal.js';
+import { equalValues, fingerprintOf } from '../../../src/encoding/json/equal.js';
 
 function value(text: string): TextValue {
   return new TextValue(new JsonText(Buffer.from(text)), 0);
@@ -29,6 +29,10 @@ const EQUAL: readonly (readonly [string, string])[] = [
   ['{"a":1,"a":2}', '{ "a":1, "a":2 }'],
 ];
 for (const [a, b] of EQUAL) test(`${a} equals ${b}`, () => check(a, b, true));
+
+test('equal values have the same fingerprint', () => {
+  for (const [a, b] of EQUAL) assert.equal(fingerprintOf(value(a).text, 0), fingerprintOf(value(b).text, 0), a);
+});
 
 const DIFFERENT: readonly (readonly [string, string])[] = [
   ['1', '-1'],

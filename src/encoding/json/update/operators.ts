@@ -3,7 +3,7 @@
 import { nameKey } from '../../../base/chosen-names.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { Container, Item, TextValue, type Draft, type UnchangedRun } from '../draft.js';
-import { canonicalText } from '../equal.js';
+import { canonicalText, fingerprintOf } from '../equal.js';
 import { Matcher } from '../filter/matcher.js';
 import type { ElementFilter } from '../filter/parse-filter.js';
 import type { Path } from '../filter/path.js';
@@ -108,7 +108,7 @@ function pushed(array: Container, values: readonly TextValue[], slice: number | 
   return array;
 }
 
-/** Equal values have the same identity. */
+/** Equal values have the same identity. It is costly, so the callers compare fingerprints first. */
 function identityOf(text: JsonText, value: number): string {
   return nameKey(canonicalText(text, value));
 }
@@ -120,7 +120,10 @@ function lackedBy({ text, children }: Container, values: readonly TextValue[]): 
     const identity = identityOf(each.text, each.value);
     if (!lacked.has(identity)) lacked.set(identity, each);
   }
-  for (let i = 0; i < children.length && lacked.size > 0; i++) lacked.delete(identityOf(text, children[i]!));
+  const fingerprints = new Set(values.map((each) => fingerprintOf(each.text, each.value)));
+  for (let i = 0; i < children.length && lacked.size > 0; i++) {
+    if (fingerprints.has(fingerprintOf(text, children[i]!))) lacked.delete(identityOf(text, children[i]!));
+  }
   return [...lacked.values()];
 }
 
@@ -128,7 +131,8 @@ type ElementTest = (element: number) => boolean;
 
 function isEqualTo(operand: TextValue, { text }: Container): ElementTest {
   const identity = identityOf(operand.text, operand.value);
-  return (element) => identityOf(text, element) === identity;
+  const fingerprint = fingerprintOf(operand.text, operand.value);
+  return (element) => fingerprintOf(text, element) === fingerprint && identityOf(text, element) === identity;
 }
 
 /** All elements share the limits that a filter has for one value. */

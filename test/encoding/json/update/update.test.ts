@@ -118,6 +118,25 @@ test('$addToSet with 10,000 elements on each side reads each element once', (t) 
   assert.ok(source.mock.callCount() <= 2 * 20_000);
 });
 
+test('$addToSet and $pull make no text of elements that differ from their operand', (t) => {
+  const value = JSON.stringify({ l: Array.from({ length: 1000 }, (_, i) => [i, { name: `user ${i}` }]) });
+  const source = t.mock.method(JsonText.prototype, 'source');
+  assert.equal(updated(value, '{"$addToSet":{"l":[999,{"name":"user 999"}]}}'), value);
+  assert.equal(updated(value, '{"$pull":{"l":[999,{"name":"nobody"}]}}'), value);
+  assert.ok(source.mock.callCount() < 20);
+});
+
+test('elements with the same strings and digits are not taken for equal', () => {
+  assertResults([
+    ['{"l":[10,-1,0.1,1.0,[1]]}', '{"$pull":{"l":1}}', '{"l":[10,-1,0.1,[1]]}'],
+    [
+      '[[{"x":1,"y":2},true]]',
+      '{"$addToSet":{"0":{"$each":[{"x":2,"y":1},null]}}}',
+      '[[{"x":1,"y":2},true,{"x":2,"y":1},null]]',
+    ],
+  ]);
+});
+
 test('a patch without a format is an update if it has an operator, also a misspelt one', () => {
   const formatOf = (json: string) => patchFormatOf(new JsonText(Buffer.from(json)), 0);
   for (const json of ['{"$inc":{}}', '{"a":1,"$mul":{}}', '{"$addtoset":{"a":1}}', '{"$incr":{"a":1}}'])
