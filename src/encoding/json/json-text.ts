@@ -1,6 +1,7 @@
 import { parseJsonString } from '../../base/chosen-names.js';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
+import { skipContainer } from './filter/skip.js';
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
@@ -88,7 +89,8 @@ export class JsonText {
           at++;
         } else {
           words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-          outline[entry + END] = at = endOfContainer(bytes, words, at);
+          outline[entry + END] = at = skipContainer(bytes, words, at, bytes.length);
+          if (at > bytes.length) throw notJson();
           outline[entry + LINK] = count + 1;
         }
       } else {
@@ -225,46 +227,6 @@ function doubled(outline: Uint32Array): Uint32Array {
   const larger = new Uint32Array(2 * outline.length);
   larger.set(outline);
   return larger;
-}
-
-/**
- * The offset after the array or object that begins at `start`. Only brackets and backslashes need a closer look. Between
- * them, the parity of the quotes tells whether a string is open, and that is computed for four bytes at a time.
- */
-function endOfContainer(bytes: Uint8Array, words: DataView, start: number): number {
-  let depth = 0;
-  let quotes = 0;
-  for (let at = start; at < bytes.length; at++) {
-    for (; at + 4 <= bytes.length; at += 4) {
-      const word = words.getInt32(at, true);
-      if (bracketBits(word) !== 0) break;
-      quotes ^= quoteBits(word);
-    }
-    for (; at < bytes.length && !isBracketLike(bytes[at]!); at++) if (bytes[at] === QUOTE) quotes ^= 0x80;
-    const byte = bytes[at];
-    if (byte === BACKSLASH) at++;
-    else if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) continue;
-    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++;
-    else if (byte !== undefined && --depth === 0) return at + 1;
-  }
-  throw notJson();
-}
-
-/** True for brackets, braces, a backslash and `|`. The last two occur only in strings. */
-function isBracketLike(byte: number): boolean {
-  return (byte | 0x20) >= OPEN_BRACE && (byte | 0x20) <= CLOSE_BRACE;
-}
-
-/** Has the high bit of each byte for which `isBracketLike` is true. */
-function bracketBits(word: number): number {
-  const folded = (word | 0x2020_2020) & 0x7f7f_7f7f;
-  return (folded + 0x0505_0505) & ~(folded + 0x0202_0202) & ~word & 0x8080_8080;
-}
-
-/** Has the high bit of each byte that is a quote. */
-function quoteBits(word: number): number {
-  const other = word ^ 0x2222_2222;
-  return ~(((other & 0x7f7f_7f7f) + 0x7f7f_7f7f) | other) & 0x8080_8080;
 }
 
 function endsWord(byte: number): boolean {

@@ -1,14 +1,25 @@
 // Steps over the parts of valid JSON. Each function takes the offset at which a part begins, and
-// returns the one after it. Most bytes are in strings, and these are read four at a time.
+// returns the one after it. Most bytes are in strings, and these are read four at a time. Long strings and long
+// arrays of numbers are left to the native search of `Buffer`, which is ten times as fast but costs a call.
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
 const COMMA = 0x2c;
+const NINE = 0x39;
+const COLON = 0x3a;
+const OPEN_BRACKET = 0x5b;
 const BACKSLASH = 0x5c;
+const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 /** Turns a bracket into the brace of the same side. */
 const TO_BRACE = 0x20;
+
+/** After this many plain bytes, the native search takes over. It needs several calls for an array. */
+const LONG_STRING_BYTES = 256;
+const LONG_ARRAY_BYTES = 512;
+/** A shorter text has no value on which the native search saves much. */
+const LONG_TEXT_BYTES = 1024;
 
 const ONES = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
@@ -74,6 +85,11 @@ export function skipMembers(bytes: Uint8Array, words: DataView, start: number, e
       at = isPlain ? stop + 1 : skipString(bytes, words, stop + 1, end);
       continue;
     }
+    // This loop is faster for short values, and `skipValue` for long ones.
+    if (byte === COLON && end - at > LONG_TEXT_BYTES) {
+      at = skipValue(bytes, words, skipSpace(bytes, at + 1, end), end);
+      continue;
+    }
     if (byte === COMMA) isName = depth === 0;
     else if ((byte | TO_BRACE) === OPEN_BRACE) depth++;
     else if ((byte | TO_BRACE) === CLOSE_BRACE && depth-- === 0) break;
@@ -96,23 +112,83 @@ export function skipValue(bytes: Uint8Array, words: DataView, start: number, end
 
 export function skipString(bytes: Uint8Array, words: DataView, start: number, end: number): number {
   for (let at = start + 1; ; at += 2) {
-    at = quoteOrBackslash(bytes, words, at, end);
+    const stop = Math.min(end, at + LONG_STRING_BYTES);
+    at = quoteOrBackslash(bytes, words, at, stop);
+    if (at === stop) at = nextQuote(bytes, at, end);
     if (at >= end || bytes[at] === QUOTE) return at + 1;
   }
 }
 
-function skipContainer(bytes: Uint8Array, words: DataView, start: number, end: number): number {
-  let depth = 1;
-  let at = start + 1;
-  while (at < end) {
-    const byte = bytes[at]!;
-    if (byte === QUOTE) {
-      at = skipString(bytes, words, at, end);
-      continue;
-    }
-    at++;
-    if ((byte | TO_BRACE) === OPEN_BRACE) depth++;
-    else if ((byte | TO_BRACE) === CLOSE_BRACE && --depth === 0) break;
-  }
+/** The offset of the next quote, or of the backslashes in front of it, which may escape it. */
+function nextQuote(bytes: Uint8Array, start: number, end: number): number {
+  const found = spanOf(bytes, start, end).indexOf(QUOTE);
+  if (found === -1) return end;
+  let at = start + found;
+  while (at > start && bytes[at - 1] === BACKSLASH) at--;
   return at;
+}
+
+/** The native search needs a view of its own: it takes no end, and no offset beyond 2 GiB, which a memtable may have. */
+function spanOf(bytes: Uint8Array, start: number, end: number): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
+}
+
+/**
+ * Only brackets and backslashes need a closer look. Between them, the parity of the quotes tells whether a string is
+ * open, and that is computed for four bytes at a time. The result is above `end` if the container does not end.
+ */
+export function skipContainer(bytes: Uint8Array, words: DataView, start: number, end: number): number {
+  let depth = 0;
+  let quotes = 0;
+  for (let at = start; at < end; at++) {
+    for (; at + 4 <= end; at += 4) {
+      const word = words.getInt32(at, true);
+      if (bracketBits(word) !== 0) break;
+      quotes ^= quoteBits(word);
+    }
+    for (; at < end && !isBracketLike(bytes[at]!); at++) if (bytes[at] === QUOTE) quotes ^= 0x80;
+    if (at === end) break;
+    const byte = bytes[at]!;
+    if (byte === BACKSLASH) at++;
+    else if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) continue;
+    else if ((byte | TO_BRACE) === OPEN_BRACE) depth++;
+    else if (--depth === 0) return at + 1;
+    if (byte === OPEN_BRACKET && mayBeginNumber(bytes[at + 1]!)) at = skipNumbers(bytes, words, at + 1, end) - 1;
+  }
+  return end + 1;
+}
+
+/** White space counts too, because it precedes the numbers of indented text. */
+function mayBeginNumber(byte: number): boolean {
+  return byte <= NINE && byte !== QUOTE;
+}
+
+/** Skips the first elements of an array, but no string and no nested array. It may stop early, also within a number. */
+function skipNumbers(bytes: Uint8Array, words: DataView, start: number, end: number): number {
+  let at = start;
+  for (; at < start + LONG_ARRAY_BYTES; at += 4) {
+    if (at + 4 > end) return at;
+    const word = words.getInt32(at, true);
+    if ((bracketBits(word) | quoteBits(word)) !== 0) return at;
+  }
+  const rest = spanOf(bytes, at, end);
+  const elements = rest.subarray(0, rest.indexOf(CLOSE_BRACKET));
+  return elements.includes(QUOTE) || elements.includes(OPEN_BRACKET) ? at : at + elements.length;
+}
+
+/** True for brackets, braces, a backslash and `|`. The last two occur only in strings. */
+function isBracketLike(byte: number): boolean {
+  return (byte | 0x20) >= OPEN_BRACE && (byte | 0x20) <= CLOSE_BRACE;
+}
+
+/** Has the high bit of each byte for which `isBracketLike` is true. */
+function bracketBits(word: number): number {
+  const folded = (word | 0x2020_2020) & 0x7f7f_7f7f;
+  return (folded + 0x0505_0505) & ~(folded + 0x0202_0202) & ~word & 0x8080_8080;
+}
+
+/** Has the high bit of each byte that is a quote. */
+function quoteBits(word: number): number {
+  const other = word ^ 0x2222_2222;
+  return ~(((other & 0x7f7f_7f7f) + 0x7f7f_7f7f) | other) & 0x8080_8080;
 }
