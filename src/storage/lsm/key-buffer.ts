@@ -2,7 +2,7 @@ import { NO_BYTES } from '../../base/bytes.js';
 import type { Cursor } from './cursor.js';
 import { MAX_ROW_KEY_BYTES } from './row-key.js';
 
-/** Most keys are short. */
+/** Most keys are short. Up to this length, a loop also costs less than a view and a call of `set`. */
 const FIRST_KEY_BYTES = 64;
 
 /** A copy of the last key that a cursor or a scan has shown. It makes no object for each key. */
@@ -14,7 +14,8 @@ export class KeyBuffer {
   keep({ key, keyStart, keyLength }: Pick<Cursor, 'key' | 'keyStart' | 'keyLength'>): void {
     if (keyLength > this.bytes.length) this.bytes = new Uint8Array(MAX_ROW_KEY_BYTES);
     const bytes = this.bytes;
-    for (let i = 0; i < keyLength; i++) bytes[i] = key[keyStart + i]!;
+    if (keyLength > FIRST_KEY_BYTES) bytes.set(key.subarray(keyStart, keyStart + keyLength));
+    else for (let i = 0; i < keyLength; i++) bytes[i] = key[keyStart + i]!;
     this.length = keyLength;
   }
 
