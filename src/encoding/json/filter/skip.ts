@@ -128,7 +128,7 @@ function nextQuote(bytes: Uint8Array, start: number, end: number): number {
   return at;
 }
 
-/** The native search needs a view of its own: it takes no end, and no offset beyond 2 GiB, which a memtable may have. */
+/** The native search takes no end, so it needs a view of its own. */
 function spanOf(bytes: Uint8Array, start: number, end: number): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
 }
@@ -173,7 +173,7 @@ function skipNumbers(bytes: Uint8Array, words: DataView, start: number, end: num
   }
   const rest = spanOf(bytes, at, end);
   const elements = rest.subarray(0, rest.indexOf(CLOSE_BRACKET));
-  return elements.includes(QUOTE) || elements.includes(OPEN_BRACKET) ? at : at + elements.length;
+  return elements.includes(OPEN_BRACKET) || elements.includes(QUOTE) ? at : at + elements.length;
 }
 
 /** True for brackets, braces, a backslash and `|`. The last two occur only in strings. */
