@@ -59,8 +59,8 @@ import { NodeNetwork } from './platform/network/node-network.js';
 import { NodeRandom } from './platform/node-random.js';
 import { NodeTls } from './platform/network/node-tls.js';
 import { startPageReaderThread } from './platform/threads/page-reader-thread.js';
-import { readThreadCode } from './platform/threads/thread-code.js';
-import { ThreadExecutor } from './platform/threads/thread-executor.js';
+import { readPoolCode } from './platform/threads/thread-code.js';
+import { PiscinaExecutor } from './platform/threads/piscina-executor.js';
 import { NodePluginProcesses } from './platform/plugins/plugin-process.js';
 import { probeHandles } from './platform/network/plain-sockets.js';
 import { sendQueueBytes } from './platform/network/send-queues.js';
@@ -122,7 +122,7 @@ const VERSION = (
 const CLOSING_MS = 500;
 /** An edge ends the threads of a pool that has had no job for this long. */
 const EDGE_IDLE_MS = 5000;
-const createPoolThread = readThreadCode('lsm-worker');
+const POOL_CODE = readPoolCode();
 
 /**
  * Starts one node from its configuration, with the real disk, clock, network and threads. Rejects
@@ -224,7 +224,7 @@ interface ProcessParts {
   readonly machine: Machine;
   readonly ports: { disk: NodeDisk; clock: NodeClock; random: NodeRandom; logger: Logger; queuePool: QueuePool };
   readonly tls: NodeTls | null;
-  readonly executor: ThreadExecutor<NodeJobs>;
+  readonly executor: PiscinaExecutor<NodeJobs>;
   readonly descriptors: DescriptorReserve;
   readonly memory: MemoryBudget;
   readonly gate: RequestGate;
@@ -358,9 +358,9 @@ async function startServing(
   node.serve(served);
 }
 
-function executorOf(config: Config): ThreadExecutor<NodeJobs> {
-  return new ThreadExecutor<NodeJobs>({
-    createThread: createPoolThread,
+function executorOf(config: Config): PiscinaExecutor<NodeJobs> {
+  return new PiscinaExecutor<NodeJobs>({
+    ...POOL_CODE,
     backgroundThreads: config.workers,
     scanThreads: Math.max(1, config.scanWorkers),
     ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),

@@ -9,11 +9,11 @@ import { machineLimits } from '../src/platform/process/machine-limits.js';
 import { isAtLimit, isNearLimit, isSmallLimit, workerCollector } from '../src/platform/process/pressure-collection.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
 import { jobAnswerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
-import { serveJobs } from '../src/platform/threads/thread-pool.js';
+import { jobRunner, type JobRunner } from '../src/platform/threads/job-runner.js';
 import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js';
 import { NodeRandom } from '../src/platform/node-random.js';
-import type { PoolWorkerData } from '../src/platform/threads/thread-executor.js';
+import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
 import { indexMorsel as computeIndexRows, type IndexMorselInput } from '../src/database/indexes/index-job.js';
 import { queryMorsel as collect, type QueryMorselInput } from '../src/database/queries/morsel-job.js';
 import { splitJobSteps, type SplitJobInput } from '../src/database/splits/split-job.js';
@@ -185,7 +185,7 @@ function prepareArena({ input }: Task<'prepareArena'>): JobAnswer {
   return jobAnswerOf(() => jobs.prepareArena(input));
 }
 
-serveJobs({
+export const runJob: JobRunner = jobRunner({
   flush,
   compactionSlice,
   buildSnapshotTable,

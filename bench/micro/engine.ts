@@ -10,8 +10,8 @@ import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
 import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeDisk } from '../../src/platform/disk/node-disk.js';
-import { readThreadCode } from '../../src/platform/threads/thread-code.js';
-import { ThreadExecutor } from '../../src/platform/threads/thread-executor.js';
+import { readPoolCode } from '../../src/platform/threads/thread-code.js';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
 
 /**
  * Compares the engine with classic-level (LevelDB):
@@ -89,8 +89,8 @@ async function manyGets(count: number, get: (i: number) => Promise<unknown>): Pr
 }
 
 /** One for all rounds: starting its threads takes as long as storing 200,000 entries. */
-const executor = new ThreadExecutor<EngineJobs>({
-  createThread: readThreadCode('lsm-worker'),
+const executor = new PiscinaExecutor<EngineJobs>({
+  ...readPoolCode(),
   backgroundThreads: 1,
 });
 

@@ -10,8 +10,8 @@ import { LATEST, makeRowKey, readSpace, SPACE_BYTES, spaceOf, USER_DATA } from '
 import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
 import { NodeDisk } from '../../src/platform/disk/node-disk.js';
-import { readThreadCode } from '../../src/platform/threads/thread-code.js';
-import { ThreadExecutor } from '../../src/platform/threads/thread-executor.js';
+import { readPoolCode } from '../../src/platform/threads/thread-code.js';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
 
 /**
  * Compares two orders of the tree: by partition first, as it is, and by user key alone.
@@ -32,8 +32,8 @@ const KEYS = Number(flags.keys);
 
 const keyOf = (index: number): Uint8Array => Buffer.from(`key:${String(index).padStart(12, '0')}`);
 const keys = Array.from({ length: KEYS }, (_, index) => keyOf(index));
-const executor = new ThreadExecutor<EngineJobs>({
-  createThread: readThreadCode('lsm-worker'),
+const executor = new PiscinaExecutor<EngineJobs>({
+  ...readPoolCode(),
   backgroundThreads: 1,
 });
 

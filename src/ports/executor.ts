@@ -1,5 +1,5 @@
 /**
- * Runs jobs beside the main thread: on worker threads in production, inline in the simulator.
+ * Runs jobs beside the main thread: on a Piscina pool in production, inline in the simulator.
  * `Jobs` maps a job's name to its input and output. Inputs and outputs are structured-cloned; big
  * data crosses in SharedArrayBuffers inside them.
  */

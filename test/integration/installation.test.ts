@@ -34,40 +34,64 @@ function clientOf(t: TestContext, node: ServerProcess): CairnClient {
   return client;
 }
 
-const CHANGES: Readonly<Record<string, (folder: string) => void>> = {
-  removed: (folder) => fs.rmSync(folder, { recursive: true }),
-  replaced(folder) {
-    for (const name of ['dist/bundle', ...NATIVE.map((each) => `node_modules/${each}`)]) {
-      for (const entry of fs.readdirSync(path.join(folder, name), { recursive: true, withFileTypes: true })) {
-        if (!entry.isFile()) continue;
-        // Like npm, this makes new files. Writing into a loaded library would crash any program.
-        fs.rmSync(path.join(entry.parentPath, entry.name));
-        fs.writeFileSync(path.join(entry.parentPath, entry.name), 'throw new Error("code of another release");');
-      }
-    }
-  },
-};
+const POOL_ENTRY = 'dist/bundle/workers/pool-entry.js';
+const VALUES = Array.from({ length: 400 }, () => randomBytes(10_000).toString('hex'));
+const keyOf = (i: number): string => `key:${(i * 7) % VALUES.length}`;
 
-for (const [name, change] of Object.entries(CHANGES)) {
-  test(`a node whose package is ${name} before its first job flushes, compacts and reads tables`, async (t) => {
-    const [folder, dataDir] = [install(t), temporaryDirectory(t)];
-    const node = await startServer(dataDir, SMALL_MEMTABLE, {}, '127.0.0.1', path.join(folder, COMMAND));
-    afterwards(t, () => node.stop('SIGKILL'));
-    change(folder);
-    const client = clientOf(t, node);
-    const values = Array.from({ length: 400 }, () => randomBytes(10_000).toString('hex'));
-    for (const [i, value] of values.entries()) await client.put(`key:${(i * 7) % values.length}`, value);
-    const metrics = `http://${node.host}:${node.managementPort}/metrics`;
-    while (!/^cairn_compactions_total\S* [1-9]/m.test(await (await fetch(metrics)).text())) await sleep(50);
-    for (const [i, value] of values.entries())
-      assert.equal((await client.get(`key:${(i * 7) % values.length}`))?.value, value);
-    assert.equal(await node.stop('SIGTERM'), 0);
-    assert.deepEqual(
-      node.lines.filter((line) => line.includes('thread')),
-      [],
-    );
-  });
+/** Replaces all code but the entry of the pool, which every release has. */
+function replacePackage(folder: string): void {
+  for (const name of ['dist/bundle', ...NATIVE.map((each) => `node_modules/${each}`)]) {
+    for (const entry of fs.readdirSync(path.join(folder, name), { recursive: true, withFileTypes: true })) {
+      const file = path.join(entry.parentPath, entry.name);
+      if (!entry.isFile() || file.endsWith(POOL_ENTRY) || entry.name === 'package.json') continue;
+      // Like npm, this makes new files. Writing into a loaded library would crash any program.
+      fs.rmSync(file);
+      fs.writeFileSync(file, 'throw new Error("code of another release");');
+    }
+  }
 }
+
+async function startInstalled(t: TestContext, folder: string): Promise<ServerProcess> {
+  const node = await startServer(temporaryDirectory(t), SMALL_MEMTABLE, {}, '127.0.0.1', path.join(folder, COMMAND));
+  afterwards(t, () => node.stop('SIGKILL'));
+  return node;
+}
+
+async function putValues(client: CairnClient): Promise<void> {
+  for (const [i, value] of VALUES.entries()) await client.put(keyOf(i), value);
+}
+
+async function assertValuesAreInTables(node: ServerProcess, client: CairnClient): Promise<void> {
+  const metrics = `http://${node.host}:${node.managementPort}/metrics`;
+  while (!/^cairn_compactions_total\S* [1-9]/m.test(await (await fetch(metrics)).text())) await sleep(50);
+  for (const [i, value] of VALUES.entries()) assert.equal((await client.get(keyOf(i)))?.value, value);
+  assert.equal(await node.stop('SIGTERM'), 0);
+}
+
+test('a node whose package is replaced before its first job flushes, compacts and reads with its own code', async (t) => {
+  const folder = install(t);
+  const node = await startInstalled(t, folder);
+  replacePackage(folder);
+  const client = clientOf(t, node);
+  await putValues(client);
+  await assertValuesAreInTables(node, client);
+  assert.deepEqual(
+    node.lines.filter((line) => line.includes('thread')),
+    [],
+  );
+});
+
+test('a node whose package is missing at its first flush says so, and continues when npm has installed it', async (t) => {
+  const [folder, aside] = [install(t), path.join(temporaryDirectory(t), 'aside')];
+  const node = await startInstalled(t, folder);
+  fs.renameSync(folder, aside);
+  const client = clientOf(t, node);
+  const putting = putValues(client);
+  while (!node.lines.some((line) => line.includes('could not start'))) await sleep(50);
+  fs.renameSync(aside, folder);
+  await putting;
+  await assertValuesAreInTables(node, client);
+});
 
 test("a node does not start if the code of its pool's threads is missing or cut off", async (t) => {
   const folder = install(t);

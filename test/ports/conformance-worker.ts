@@ -1,5 +1,5 @@
 import { jobAnswerOf, type JobAnswer } from '../../src/platform/threads/job-errors.js';
-import { serveJobs } from '../../src/platform/threads/thread-pool.js';
+import { jobRunner } from '../../src/platform/threads/job-runner.js';
 import { conformanceFunctions } from './executor-jobs.js';
 
 /** The worker of the real executor under test. */
@@ -19,4 +19,4 @@ function die(): never {
   process.exit(1);
 }
 
-serveJobs({ echo, increment, fail, die });
+export const runJob = jobRunner({ echo, increment, fail, die });

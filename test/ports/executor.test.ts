@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Worker } from 'node:worker_threads';
 import { Prng } from '../../sim/prng.js';
-import { ThreadExecutor } from '../../src/platform/threads/thread-executor.js';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
 import { Scheduler } from '../../sim/ports/scheduler.js';
 import { SimExecutor, WorkerKilled, type JobFunctions } from '../../sim/ports/sim-executor.js';
 import { executorConformance } from './executor-conformance.js';
@@ -26,9 +25,8 @@ executorConformance('the simulated executor', () => {
   };
 });
 
-function realExecutor(backgroundThreads: number): ThreadExecutor<ConformanceJobs> {
-  const entry = new URL('./conformance-worker.js', import.meta.url);
-  return new ThreadExecutor({ createThread: () => new Worker(entry), backgroundThreads });
+function realExecutor(backgroundThreads: number): PiscinaExecutor<ConformanceJobs> {
+  return new PiscinaExecutor({ workerUrl: new URL('./conformance-worker.js', import.meta.url), backgroundThreads });
 }
 
 executorConformance('the real executor', () => {

@@ -1,10 +1,10 @@
 import { threadId } from 'node:worker_threads';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
 import { jobAnswerOf, type JobAnswer } from '../../../src/platform/threads/job-errors.js';
-import { serveJobs } from '../../../src/platform/threads/thread-pool.js';
+import { jobRunner } from '../../../src/platform/threads/job-runner.js';
 import { DiskError } from '../../../src/ports/disk.js';
 
-/** The worker of thread-executor.test.ts. */
+/** The worker of piscina-executor.system.test.ts. */
 export type TestJobs = {
   echo: { input: string; output: string };
   /** Waits until the first word is not 0, then appends its own number to the list behind it. */
@@ -46,4 +46,4 @@ function die(_task: Task<'die'>): JobAnswer {
   process.exit(7);
 }
 
-serveJobs({ echo, append, fail, thread, die });
+export const runJob = jobRunner({ echo, append, fail, thread, die });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { readThreadCode } from '../../../src/platform/threads/thread-code.js';
-import { ThreadExecutor } from '../../../src/platform/threads/thread-executor.js';
+import { readPoolCode } from '../../../src/platform/threads/thread-code.js';
+import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
 
 test("the stack of a job's error names its functions, and their lines in the bundled file", async (t) => {
-  const executor = new ThreadExecutor({ createThread: readThreadCode('lsm-worker'), backgroundThreads: 1 });
+  const executor = new PiscinaExecutor({ ...readPoolCode(), backgroundThreads: 1 });
   t.after(() => executor.close());
   await assert.rejects(executor.run('prepareArena', null, 'urgent'), ({ cause }: { cause: Error }) => {
     const [, url, line] = /at prepareArena \((file:.+\/lsm-worker\.js):(\d+):\d+\)/.exec(cause.stack!) ?? [];

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { test } from 'node:test';
 import type { EngineJobs } from '../../../src/storage/engine/jobs/jobs.js';
-import { readThreadCode } from '../../../src/platform/threads/thread-code.js';
-import { ThreadExecutor } from '../../../src/platform/threads/thread-executor.js';
+import { readPoolCode } from '../../../src/platform/threads/thread-code.js';
+import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
 
 const ARENA_BYTES = 1 << 20;
 /**
@@ -33,7 +33,7 @@ test('the worker of a process that was started with a high niceness does not low
   const own = Math.max(NICENESS, inherited);
   setPriority(own);
   const before = nicenessOfThreads().length;
-  const executor = new ThreadExecutor<EngineJobs>({ createThread: readThreadCode('lsm-worker'), backgroundThreads: 1 });
+  const executor = new PiscinaExecutor<EngineJobs>({ ...readPoolCode(), backgroundThreads: 1 });
   t.after(() => executor.close());
   const buffer = new SharedArrayBuffer(ARENA_BYTES);
   await executor.run('prepareArena', { buffer, recycled: true }, 'background');

@@ -1,19 +1,21 @@
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
 import { after, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { Worker } from 'node:worker_threads';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { CairnError } from '../../../src/base/errors.js';
-import { ThreadExecutor, type ThreadExecutorOptions } from '../../../src/platform/threads/thread-executor.js';
+import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
 import { DiskError } from '../../../src/ports/disk.js';
+import { temporaryDirectory } from '../../integration/data-directory.js';
 import type { TestJobs } from './executor-worker.js';
 
-const executors: ThreadExecutor<TestJobs>[] = [];
+const executors: PiscinaExecutor<TestJobs>[] = [];
 after(() => Promise.all(executors.map((executor) => executor.close())));
 
-const createThread = (): Worker => new Worker(new URL('./executor-worker.js', import.meta.url));
-
-function newExecutor(options: Partial<ThreadExecutorOptions> = {}): ThreadExecutor<TestJobs> {
-  const executor = new ThreadExecutor<TestJobs>({ createThread, backgroundThreads: 1, ...options });
+function newExecutor(options: { readonly idleMs?: number } = {}): PiscinaExecutor<TestJobs> {
+  const workerUrl = new URL('./executor-worker.js', import.meta.url);
+  const executor = new PiscinaExecutor<TestJobs>({ workerUrl, backgroundThreads: 1, ...options });
   executors.push(executor);
   return executor;
 }
@@ -88,38 +90,33 @@ test('after close a job is rejected as unavailable', async () => {
   await assert.rejects(executor.run('echo', 'late', 'urgent'), { code: 'unavailable' });
 });
 
-test('a thread starts only for a job that finds no idle thread', async () => {
+test('no thread starts before the first job, and close lets that job finish while its thread starts', async (t) => {
   let started = 0;
-  const executor = newExecutor({ createThread: () => (started++, createThread()), backgroundThreads: 3 });
-  assert.equal(started, 0);
-  for (let i = 0; i < 3; i++) await executor.run('echo', '', 'background');
-  assert.equal(started, 1);
-  await Promise.all(Array.from({ length: 5 }, () => executor.run('echo', '', 'background')));
-  assert.equal(started, 3);
-});
-
-test('close lets the job of a starting thread finish, and rejects the waiting job', async () => {
+  const count = (): number => started++;
+  process.on('worker', count);
+  t.after(() => process.off('worker', count));
   const executor = newExecutor();
-  const running = executor.run('echo', 'running', 'urgent');
-  const rejected = assert.rejects(executor.run('echo', 'waiting', 'urgent'), { code: 'unavailable' });
-  await Promise.all([executor.close(), rejected]);
-  assert.equal(await running, 'running');
+  await setImmediate();
+  assert.equal(started, 0);
+  const [answer] = await Promise.all([executor.run('echo', 'first', 'urgent'), executor.close()]);
+  assert.deepEqual([answer, started], ['first', 1]);
 });
 
-const FAILING_STARTS = {
-  'while it loads': () => new Worker(new URL('./missing-worker.js', import.meta.url)),
-  'in its constructor': () => new Worker('no path'),
-};
-for (const [when, createFailing] of Object.entries(FAILING_STARTS)) {
-  test(`jobs are rejected if their thread fails ${when}, and run when threads start again`, async () => {
-    let create: () => Worker = createFailing;
-    const executor = newExecutor({ createThread: () => create(), scanThreads: 2 });
-    for (const priority of ['urgent', 'background', 'scan', 'bulk'] as const) {
-      create = createFailing;
+for (const priority of ['urgent', 'background', 'scan', 'bulk'] as const) {
+  test(
+    `${priority} jobs are rejected while no thread can start, and run afterwards`,
+    { timeout: 60_000 },
+    async (t) => {
+      const file = path.join(temporaryDirectory(t), 'worker.mjs');
+      const executor = new PiscinaExecutor<TestJobs>({ workerUrl: pathToFileURL(file), backgroundThreads: 2 });
+      executors.push(executor);
       const rejected = (): Promise<void> => assert.rejects(executor.run('echo', '', priority), { code: 'unavailable' });
-      await Promise.all(Array.from({ length: 3 }, rejected));
-      create = createThread;
-      assert.equal(await executor.run('echo', 'again', priority), 'again');
-    }
-  });
+      await Promise.all(Array.from({ length: 6 }, rejected));
+      await rejected();
+      writeFileSync(file, `export * from ${JSON.stringify(new URL('./executor-worker.js', import.meta.url))};`);
+      // A thread that began to load before the file existed may still fail.
+      const echo = (): Promise<string> => executor.run('echo', 'again', priority);
+      assert.equal(await echo().catch(echo).catch(echo), 'again');
+    },
+  );
 }
