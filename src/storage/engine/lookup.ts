@@ -1,9 +1,9 @@
 // The search for one row among the tables, from filters, indexes and cached blocks alone. The newest table comes
 // first, so the first version that is found is the newest one (version.ts).
 //
-// A search of a cached block waits for five misses of the processor's cache, and each depends on the one before: the
-// block's slot, its object, its arrays, its directory and its entry. `findTogether` takes each of these steps for
-// several rows in one loop, so that their misses overlap.
+// Even with a cached block, a search waits for many misses of the processor's cache, and each depends on the one before:
+// the filter, the index, the block's slot, its object, its arrays, its directory and its entry. `findTogether` takes each
+// of these steps for several rows in one loop, so that their misses overlap.
 
 import { compareRanges, NO_BYTES } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
@@ -66,20 +66,25 @@ export class Lookup {
     this.revision = revision;
   }
 
-  /** Goes to the first block that may have the row. */
+  /** Goes to the newest table whose range includes the row. `findBlock` comes next. */
   begin(view: TreeView): void {
     this.view = view;
     this.#level = 0;
     this.#index = 0;
-    this.nextTable();
+    this.table = this.#nextCovering();
   }
 
-  /** Goes to the block of the next older table that may have the row. At the end, `table` is null. */
-  nextTable(): void {
+  /** Goes to the first block that may have the row, in the current table or an older one. At the end, `table` is null. */
+  findBlock(): void {
     const { row, rowStart, rowLength, hash, at } = this;
-    while ((this.table = this.#nextCovering()) !== null) {
-      if ((this.block = this.table.blockFor(row, rowStart, rowLength, hash, at)) >= 0) return;
+    while (this.table !== null && (this.block = this.table.blockFor(row, rowStart, rowLength, hash, at)) < 0) {
+      this.table = this.#nextCovering();
     }
+  }
+
+  nextTable(): void {
+    this.table = this.#nextCovering();
+    this.findBlock();
   }
 
   /** Searches from the current block on. `held` is that block, if the caller has it. */
@@ -129,10 +134,12 @@ export class Lookup {
   }
 }
 
-/** Does what `find` does for each of these searches, which have just begun. */
+/** Does what `findBlock` and `find` do for each of these searches, which have just begun. */
 export function findTogether(lookups: readonly Lookup[]): void {
-  const blocks = lookups.map(({ table, block }) => table?.source.getCached(table, block, 'point'));
   let loaded = 0;
+  for (const { table, row, rowStart, hash } of lookups) if (table?.mayContainRow(row, rowStart, hash)) loaded++;
+  for (const lookup of lookups) lookup.findBlock();
+  const blocks = lookups.map(({ table, block }) => table?.source.getCached(table, block, 'point'));
   for (const block of blocks) if (block !== undefined) loaded ^= block.bytes.length ^ (block.directory?.length ?? 0);
   for (const block of blocks) {
     const words = block?.directory;
