@@ -358,6 +358,13 @@ async function patchBytes(
   patch: string | undefined,
   options: PatchCommandOptions,
 ): Promise<Buffer> {
+  // As a merge patch, the remains of "{\"$inc\":{\"n\":1}}" would store a member with an empty name.
+  if (patch !== undefined && /^\s*\{\s*""\s*:\s*\{/.test(patch)) {
+    throw new UsageError(
+      'the patch begins with an empty name. A shell removes an operator such as $set in double quotes, so put the ' +
+        'patch in single quotes. If the name is meant to be empty, pass the patch with --file',
+    );
+  }
   return utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
 }
 

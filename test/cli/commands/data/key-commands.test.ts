@@ -99,6 +99,16 @@ test('a merge patch of one key with a path or an inner operator is refused', asy
     assert.equal((await cairn(`patch k ${patch}`)).err, '');
 });
 
+test('an update whose operator a shell has removed is refused, and other empty names are stored', async (t) => {
+  const cairn = await nodeWith(t, { k: '{"n":0}' });
+  for (const target of ['k', '--all --filter {} --yes']) {
+    const { code, err } = await cairn(`patch ${target} {"":{"n":1}}`);
+    assert.deepEqual([code, /single quotes/.test(err)], [2, true], err);
+  }
+  for (const patch of ['{"":1}', '{"a":{"":{}}}']) await cairn(`patch k ${patch}`);
+  assert.equal((await cairn('get k -o raw')).out, '{"n":0,"":1,"a":{"":{}}}\n');
+});
+
 test('incr applies a position only to an array, and a name only to an object', async (t) => {
   const cairn = await nodeWith(t, { k: '{"hours":{"0":5},"loc":[5]}', list: '[5]' });
   const { code } = await cairn('incr k');
