@@ -85,9 +85,12 @@ test('a node whose package is missing at its first flush says so, and continues 
   const [folder, aside] = [install(t), path.join(temporaryDirectory(t), 'aside')];
   const node = await startInstalled(t, folder);
   fs.renameSync(folder, aside);
+  // npm makes the folders of all packages before it unpacks them.
+  fs.mkdirSync(path.join(folder, 'node_modules/piscina'), { recursive: true });
   const client = clientOf(t, node);
   const putting = putValues(client);
-  while (!node.lines.some((line) => line.includes('could not start'))) await sleep(50);
+  while (!node.lines.some((line) => line.includes('install Cairn again'))) await sleep(50);
+  fs.rmSync(folder, { recursive: true });
   fs.renameSync(aside, folder);
   await putting;
   await assertValuesAreInTables(node, client);
