@@ -5,6 +5,7 @@ import { after, test } from 'node:test';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { CairnError } from '../../../src/base/errors.js';
+import { takeFailedOpens } from '../../../src/platform/disk/failed-opens.js';
 import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
 import { DiskError } from '../../../src/ports/disk.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
@@ -120,3 +121,16 @@ for (const priority of ['urgent', 'background', 'scan', 'bulk'] as const) {
     },
   );
 }
+
+test('a thread that finds no file descriptor for a package.json counts as a failed open', async (t) => {
+  const file = path.join(temporaryDirectory(t), 'worker.mjs');
+  writeFileSync(
+    file,
+    "export function runJob() { throw new Error('Cannot read package config: too many open files.'); }",
+  );
+  const executor = new PiscinaExecutor<TestJobs>({ workerUrl: pathToFileURL(file), backgroundThreads: 1 });
+  executors.push(executor);
+  takeFailedOpens();
+  await assert.rejects(executor.run('echo', 'hello', 'urgent'), /could not start/);
+  assert.equal(takeFailedOpens(), 1);
+});
