@@ -18,13 +18,13 @@ const TO_BRACE = 0x20;
 /** After this many plain bytes, the native search takes over. It needs several calls for an array. */
 const LONG_STRING_BYTES = 256;
 const LONG_ARRAY_BYTES = 512;
-/** A shorter text has no value on which the native search saves much. */
-const LONG_TEXT_BYTES = 1024;
 
 const ONES = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 const QUOTES = QUOTE * ONES;
 const BACKSLASHES = BACKSLASH * ONES;
+/** This mask also turns `|` into a backslash. Both occur only in strings. */
+const BRACES_TO_BRACKETS = ~(TO_BRACE * ONES);
 
 let viewed: Uint8Array = new Uint8Array(0);
 let view: DataView = new DataView(viewed.buffer);
@@ -71,31 +71,17 @@ export function skipComma(bytes: Uint8Array, start: number, end: number): number
  * a length whose bit is set in `lengths`. It begins before a name or the comma in front of it.
  */
 export function skipMembers(bytes: Uint8Array, words: DataView, start: number, end: number, lengths: number): number {
-  let depth = 0;
-  let isName = true;
-  let at = start;
-  while (at < end) {
-    const byte = bytes[at]!;
-    if (byte === QUOTE) {
-      const stop = quoteOrBackslash(bytes, words, at + 1, end);
-      const isPlain = bytes[stop] === QUOTE;
-      if (isName && (!isPlain || (lengths & (1 << (stop - at - 1))) !== 0)) break;
-      isName = false;
-      // The character after a backslash is passed like an opening quote.
-      at = isPlain ? stop + 1 : skipString(bytes, words, stop + 1, end);
-      continue;
-    }
-    // This loop is faster for short values, and `skipValue` for long ones.
-    if (byte === COLON && end - at > LONG_TEXT_BYTES) {
-      at = skipValue(bytes, words, skipSpace(bytes, at + 1, end), end);
-      continue;
-    }
-    if (byte === COMMA) isName = depth === 0;
-    else if ((byte | TO_BRACE) === OPEN_BRACE) depth++;
-    else if ((byte | TO_BRACE) === CLOSE_BRACE && depth-- === 0) break;
-    at++;
+  for (let at = start; ;) {
+    // This loop also passes a number or a literal that is the value of the last member.
+    while (at < end && bytes[at] !== QUOTE && bytes[at] !== CLOSE_BRACE) at++;
+    if (at >= end || bytes[at] !== QUOTE) return at;
+    const stop = quoteOrBackslash(bytes, words, at + 1, end);
+    if (bytes[stop] !== QUOTE || (lengths & (1 << (stop - at - 1))) !== 0) return at;
+    at = stop + 2;
+    while (at < end && (bytes[at]! <= SPACE || bytes[at] === COLON)) at++;
+    if (bytes[at] === QUOTE) at = skipString(bytes, words, at, end);
+    else if ((bytes[at]! | TO_BRACE) === OPEN_BRACE) at = skipContainer(bytes, words, at, end);
   }
-  return at;
 }
 
 export function skipValue(bytes: Uint8Array, words: DataView, start: number, end: number): number {
@@ -138,22 +124,31 @@ function spanOf(bytes: Uint8Array, start: number, end: number): Buffer {
  * open, and that is computed for four bytes at a time. The result is above `end` if the container does not end.
  */
 export function skipContainer(bytes: Uint8Array, words: DataView, start: number, end: number): number {
+  // The end of an array follows from the brackets alone, so the objects in a list do not interrupt the inner loop.
+  const mask = bytes[start] === OPEN_BRACKET ? ~0 : BRACES_TO_BRACKETS;
   let depth = 0;
   let quotes = 0;
-  for (let at = start; at < end; at++) {
+  for (let at = start; at < end;) {
+    const byte = bytes[at++]!;
+    if (byte === BACKSLASH) at++;
+    else if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) === 0) {
+      depth += (byte | TO_BRACE) === OPEN_BRACE ? 1 : -1;
+      if (depth === 0) return at;
+      if (byte === OPEN_BRACKET && mayBeginNumber(bytes[at]!)) at = skipNumbers(bytes, words, at, end);
+    }
     for (; at + 4 <= end; at += 4) {
       const word = words.getInt32(at, true);
-      if (bracketBits(word) !== 0) break;
-      quotes ^= quoteBits(word);
+      const found = bracketBits(word & mask);
+      if (found === 0) {
+        quotes ^= quoteBits(word);
+        continue;
+      }
+      const first = found & (~found + 1);
+      quotes ^= quoteBits(word) & (first - 1);
+      at += (31 - Math.clz32(first)) >> 3;
+      break;
     }
-    for (; at < end && !isBracketLike(bytes[at]!); at++) if (bytes[at] === QUOTE) quotes ^= 0x80;
-    if (at === end) break;
-    const byte = bytes[at]!;
-    if (byte === BACKSLASH) at++;
-    else if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) continue;
-    else if ((byte | TO_BRACE) === OPEN_BRACE) depth++;
-    else if (--depth === 0) return at + 1;
-    if (byte === OPEN_BRACKET && mayBeginNumber(bytes[at + 1]!)) at = skipNumbers(bytes, words, at + 1, end) - 1;
+    for (; at < end && !isBracketLike(bytes[at]! & mask); at++) if (bytes[at] === QUOTE) quotes ^= 0x80;
   }
   return end + 1;
 }
@@ -169,22 +164,22 @@ function skipNumbers(bytes: Uint8Array, words: DataView, start: number, end: num
   for (; at < start + LONG_ARRAY_BYTES; at += 4) {
     if (at + 4 > end) return at;
     const word = words.getInt32(at, true);
-    if ((bracketBits(word) | quoteBits(word)) !== 0) return at;
+    if ((bracketBits(word & BRACES_TO_BRACKETS) | quoteBits(word)) !== 0) return at;
   }
   const rest = spanOf(bytes, at, end);
   const elements = rest.subarray(0, rest.indexOf(CLOSE_BRACKET));
   return elements.includes(OPEN_BRACKET) || elements.includes(QUOTE) ? at : at + elements.length;
 }
 
-/** True for brackets, braces, a backslash and `|`. The last two occur only in strings. */
+/** True for square brackets, and for the backslash between them in ASCII. */
 function isBracketLike(byte: number): boolean {
-  return (byte | 0x20) >= OPEN_BRACE && (byte | 0x20) <= CLOSE_BRACE;
+  return byte >= OPEN_BRACKET && byte <= CLOSE_BRACKET;
 }
 
 /** Has the high bit of each byte for which `isBracketLike` is true. */
 function bracketBits(word: number): number {
-  const folded = (word | 0x2020_2020) & 0x7f7f_7f7f;
-  return (folded + 0x0505_0505) & ~(folded + 0x0202_0202) & ~word & 0x8080_8080;
+  const low = word & 0x7f7f_7f7f;
+  return (low + 0x2525_2525) & ~(low + 0x2222_2222) & ~word & HIGH_BITS;
 }
 
 /** Has the high bit of each byte that is a quote. */
