@@ -317,6 +317,7 @@ async function openClientPorts(
   options.directoryToken.open(node.current.access.known.hasUsers, ports.logger);
   descriptors.start();
   keepFieldsFast();
+  disablePretenuring();
   if (isEdge(config)) open.push(collectWhenIdle());
   open.push(collectUnderPressure(machine.memoryBytes, memory), paceCollections(machine.memoryBytes));
   const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
@@ -440,7 +441,6 @@ async function etcdPortOf(
   descriptors: DescriptorReserve,
 ): Promise<ClientOptions['etcd']> {
   if (etcdPort === null) return null;
-  disablePretenuring();
   const { NodeGrpc } = await import('./platform/grpc/node-grpc.js');
   return { port: etcdPort, grpc: new NodeGrpc({ ...tls?.ofEtcdPort(), descriptors }) };
 }

@@ -1,6 +1,7 @@
 // If most objects from one place in the code survive a minor collection, V8 allocates all later objects from that place
-// in the old generation. Some objects of each stream of `node:http2` get this treatment. They keep their finished call
-// alive until a full collection, so the collector copies every call twice, and takes a quarter of the time of a Range.
+// in the old generation. The objects of a request survive while it waits, as it does for the disk after a start. From
+// then on, such objects keep every finished request alive until a full collection. That takes a quarter of the time of
+// a Range at the etcd port. A node's lasting data lies outside of the heap, so it gains little from that optimization.
 
 import { setFlagsFromString } from 'node:v8';
 

@@ -20,7 +20,7 @@ function staysYoung(): boolean {
   return runInThisContext(probe) as boolean;
 }
 
-test('a node with an etcd port allocates no object directly in the old generation', async (t) => {
-  await (await startInProcess(temporaryDirectory(t), ['--etcd-port', '0'])).stop();
+test('a node allocates no object directly in the old generation', async (t) => {
+  await (await startInProcess(temporaryDirectory(t), [])).stop();
   assert.ok(staysYoung());
 });
