@@ -174,13 +174,19 @@ function benchCodecs(): void {
   }
 }
 
+function has(table: TableReader, keys: Uint8Array, start: number, hash: number): boolean {
+  if (!table.mayContainRow(keys, start, hash)) return false;
+  const block = table.meta.index.find(keys, start, KEY_BYTES, LATEST);
+  return block >= 0 && table.findFrom(block, keys, start, KEY_BYTES, LATEST) === FOUND;
+}
+
 function benchFinds(name: string, table: TableReader, rows: Rows, order: Uint32Array): void {
   let took = 0;
   for (let round = 0; round < 2; round++) {
     took = seconds(() => {
       for (const i of order) {
-        const result = table.find(rows.keys, i * KEY_BYTES, KEY_BYTES, rows.hashes[i]!, LATEST);
-        if (result !== FOUND) throw new Error(`row ${i} not found`);
+        const isFound = has(table, rows.keys, i * KEY_BYTES, rows.hashes[i]!);
+        if (!isFound) throw new Error(`row ${i} not found`);
       }
     });
   }
@@ -224,7 +230,7 @@ function main(): void {
         for (let i = 0; i < rows.count; i++) {
           const start = i * KEY_BYTES;
           if (table.mayContainRow(otherKeys, start, otherHashes[i]!)) passed++;
-          if (table.find(otherKeys, start, KEY_BYTES, otherHashes[i]!, LATEST) === FOUND) throw new Error('found');
+          if (has(table, otherKeys, start, otherHashes[i]!)) throw new Error('found');
         }
       });
       const rate = ((passed / rows.count) * 100).toFixed(2);

@@ -42,7 +42,7 @@ export class Lookup {
   /** The table and the number of the block that are searched next, and that are missing after BLOCKED. */
   table: TableReader | null = null;
   block = -1;
-  #level = 0;
+  level = 0;
   #index = 0;
 
   constructor(row: Uint8Array, rowStart: number, rowLength: number, hash: number, at: Revision) {
@@ -69,16 +69,21 @@ export class Lookup {
   /** Goes to the newest table whose range includes the row. `findBlock` comes next. */
   begin(view: TreeView): void {
     this.view = view;
-    this.#level = 0;
+    this.level = 0;
     this.#index = 0;
     this.table = this.#nextCovering();
   }
 
-  /** Goes to the first block that may have the row, in the current table or an older one. At the end, `table` is null. */
-  findBlock(): void {
+  /**
+   * Goes to the first block that may have the row, in the current table or an older one. At the end, `table` is null.
+   * The filters of `unfilteredLevel` are not asked.
+   */
+  findBlock(unfilteredLevel = -1): void {
     const { row, rowStart, rowLength, hash, at } = this;
-    while (this.table !== null && (this.block = this.table.blockFor(row, rowStart, rowLength, hash, at)) < 0) {
-      this.table = this.#nextCovering();
+    for (let { table } = this; table !== null; table = this.table = this.#nextCovering()) {
+      if (this.level !== unfilteredLevel && !table.mayContainRow(row, rowStart, hash)) continue;
+      this.block = table.meta.index.find(row, rowStart, rowLength, at);
+      if (this.block >= 0) return;
     }
   }
 
@@ -107,7 +112,7 @@ export class Lookup {
     copy.view = this.view;
     copy.table = this.table;
     copy.block = this.block;
-    copy.#level = this.#level;
+    copy.level = this.level;
     copy.#index = this.#index;
     return copy;
   }
@@ -121,24 +126,32 @@ export class Lookup {
       const { file, reader } = newest[this.#index++]!;
       if (file.smallestRevision <= at && reader.coversRow(row, rowStart, rowLength)) return reader;
     }
-    while (++this.#level < levels.length) {
-      const files = version.levels[this.#level]!;
+    while (++this.level < levels.length) {
+      const files = version.levels[this.level]!;
       if (files.length === 0) continue;
       const index = findTable(files, row, rowStart, rowLength);
       if (index === files.length || files[index]!.smallestRevision > at) continue;
       const { smallestRow } = files[index]!;
       if (compareRanges(smallestRow, 0, smallestRow.length, row, rowStart, rowLength) > 0) continue;
-      return levels[this.#level]![index]!.reader;
+      return levels[this.level]![index]!.reader;
     }
     return null;
   }
 }
 
-/** Does what `findBlock` and `find` do for each of these searches, which have just begun. */
-export function findTogether(lookups: readonly Lookup[]): void {
+/**
+ * Does what `findBlock` and `find` do for each of these searches, which have just begun. Their rows are expected to
+ * exist, so the filters of the last level would rule nothing out.
+ */
+export function findTogether(view: TreeView, lookups: readonly Lookup[]): void {
+  const lastLevel = Math.max(
+    1,
+    view.levels.findLastIndex((tables) => tables.length > 0),
+  );
   let loaded = 0;
-  for (const { table, row, rowStart, hash } of lookups) if (table?.mayContainRow(row, rowStart, hash)) loaded++;
-  for (const lookup of lookups) lookup.findBlock();
+  for (const { table, level, row, rowStart, hash } of lookups)
+    if (level < lastLevel && table?.mayContainRow(row, rowStart, hash)) loaded++;
+  for (const lookup of lookups) lookup.findBlock(lastLevel);
   const blocks = lookups.map(({ table, block }) => table?.source.getCached(table, block, 'point'));
   for (const block of blocks) if (block !== undefined) loaded ^= block.bytes.length ^ (block.directory?.length ?? 0);
   for (const block of blocks) {

@@ -12,6 +12,7 @@ import { TableBuilder, type FinishedTable, type TableOptions } from '../../../sr
 import { parseTableMeta } from '../../../src/storage/lsm/table/table-meta.js';
 import {
   readBlock,
+  ABSENT,
   TableReader,
   type BlockReceiver,
   type BlockSource,
@@ -106,7 +107,14 @@ export function readTable(
   return new TableReader(meta, source);
 }
 
-export function userKeyHash(rowKey: Uint8Array): number {
+/** Asks the filter, the index and the blocks of one table. */
+export function findRow(table: TableReader, key: Uint8Array, revision: number) {
+  if (!table.mayContainRow(key, 0, userKeyHash(key))) return ABSENT;
+  const block = table.meta.index.find(key, 0, key.length, revision);
+  return block < 0 ? ABSENT : table.findFrom(block, key, 0, key.length, revision);
+}
+
+function userKeyHash(rowKey: Uint8Array): number {
   return xxHash32(rowKey, SPACE_BYTES, rowKey.length - SPACE_BYTES);
 }
 

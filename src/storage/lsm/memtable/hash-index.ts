@@ -52,6 +52,11 @@ export class HashIndex {
     return 0;
   }
 
+  /** False for most absent rows. Unlike `find`, this needs no search key. */
+  mayHave(space: number, hash: number): boolean {
+    return this.#words[this.#firstSlot(mixedHash(space, hash))] !== 0;
+  }
+
   /** Adds the row that the last `find` did not find. */
   add(row: number): void {
     this.#words[this.#slot] = row | this.#tag;

@@ -212,7 +212,7 @@ export class Memtable {
    * versions are versions.
    */
   find(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): number {
-    if (keyLength > MAX_USER_KEY_BYTES) return 0;
+    if (keyLength > MAX_USER_KEY_BYTES || !this.#index.mayHave(space, hash)) return 0;
     this.arena.search.load(space, key, keyStart, keyLength);
     const row = this.#index.find(space, hash);
     return row === 0 ? 0 : this.#chains.find(this.#words[row]!, at);

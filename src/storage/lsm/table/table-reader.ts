@@ -51,11 +51,11 @@ export class TableReader {
   readonly largestRowKey: Uint8Array;
   readonly largestRevision: Revision;
 
-  /** Where the record that `find` found lies in the result of `takeFoundBytes`. */
+  /** Where the record that `findFrom` found lies in the result of `takeFoundBytes`. */
   foundStart = 0;
   foundLength = 0;
   foundRevision: Revision = 0;
-  /** The block that `find` needs. */
+  /** The block that `findFrom` needs. */
   blockedOn = -1;
 
   readonly #search = new BlockSearch();
@@ -97,22 +97,10 @@ export class TableReader {
     return mayContain(this.meta.filter, rowHash(userKeyHash, readSpace(key, keyStart)));
   }
 
-  /** The block in which the search for the version begins. -1 if the filter or the index rules the version out. */
-  blockFor(key: Uint8Array, keyStart: number, keyLength: number, userKeyHash: number, revision: Revision): number {
-    return this.mayContainRow(key, keyStart, userKeyHash)
-      ? this.meta.index.find(key, keyStart, keyLength, revision)
-      : -1;
-  }
-
-  /** The newest version of the row at or below `revision`. Allocates at most a block's handle. */
-  find(key: Uint8Array, keyStart: number, keyLength: number, userKeyHash: number, revision: Revision): FindResult {
-    const at = this.blockFor(key, keyStart, keyLength, userKeyHash, revision);
-    return at < 0 ? ABSENT : this.findFrom(at, key, keyStart, keyLength, revision);
-  }
-
   /**
-   * Continues a `find` that was BLOCKED on `block`. `held` is that block, if the caller loaded it:
-   * an eviction in between must not make a read wait forever.
+   * The newest version of the row at or below `revision`. The search begins in `block`, which the index has named, or on
+   * which an earlier search was BLOCKED. `held` is that block, if the caller loaded it: an eviction in between must not
+   * make a read wait forever.
    */
   findFrom(
     block: number,

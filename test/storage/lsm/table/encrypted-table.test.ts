@@ -27,7 +27,7 @@ import {
 import type { TableOptions } from '../../../../src/storage/lsm/table/table-builder.js';
 import { FOUND, type TableReader } from '../../../../src/storage/lsm/table/table-reader.js';
 import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { buildTable, entries, readTable, RUNS, smallBlocks, userKeyHash, type Entry } from '../table-fixtures.js';
+import { buildTable, entries, findRow, readTable, RUNS, smallBlocks, type Entry } from '../table-fixtures.js';
 
 const KEY = testKey(1);
 const KEYS = directoryKeys(KEY);
@@ -88,8 +88,7 @@ test('an encrypted table gives its entries back, to a scan and to point reads', 
         scan(table),
         rows.map(({ key, revision, record }) => ({ key, revision, record })),
       );
-      for (const { key, revision } of rows)
-        assert.equal(table.find(key, 0, key.length, userKeyHash(key), revision), FOUND);
+      for (const { key, revision } of rows) assert.equal(findRow(table, key, revision), FOUND);
     }),
     { numRuns: RUNS / 2 },
   );
@@ -152,7 +151,7 @@ test('Rule filters-lose-no-key: a filter with a wrong tag is not used', () => {
   seal(bytes.subarray(offset, offset + sizeBytes), offset);
   const table = open(bytes);
   assert.match(table.meta.filterError?.message ?? '', WRONG_TAG.message);
-  for (const { key } of MARKED) assert.equal(table.find(key, 0, key.length, userKeyHash(key), 5), FOUND);
+  for (const { key } of MARKED) assert.equal(findRow(table, key, 5), FOUND);
 });
 
 test('a block of another offset, table or directory is refused under a valid checksum', () => {

@@ -20,7 +20,7 @@ test('the index finds the last separator that is not after the target, in any gr
     const revision = random.below(2) === 0 ? LATEST : 1 + random.below(40);
     return { key: Buffer.from(stems[random.below(stems.length)] + end, 'latin1'), revision };
   };
-  for (const count of [1, 255, 256, 257, 1500]) {
+  for (const count of [1, 255, 256, 257, 1500, 8161, 12_000]) {
     const drawn = new Map<string, Place>();
     while (drawn.size < count) {
       const next = place();
@@ -30,9 +30,10 @@ test('the index finds the last separator that is not after the target, in any gr
     const builder = new TableIndexBuilder();
     for (const { key, revision } of separators) builder.add(key, revision, 100);
     const index = TableIndex.decode(builder.finish(), count, 'a test');
-    for (const target of [...separators, ...Array.from({ length: 1000 }, place)]) {
+    assert.equal(index.arrays.groups.upper !== null, count > 8160);
+    for (const [i, target] of [...separators, ...Array.from({ length: 300 }, place)].entries()) {
       const padded = Buffer.concat([Buffer.of(7), target.key, Buffer.of(7)]);
-      const expected = separators.findLastIndex((separator) => compare(separator, target) <= 0);
+      const expected = i < count ? i : separators.findLastIndex((separator) => compare(separator, target) <= 0);
       assert.equal(index.find(padded, 1, target.key.length, target.revision), expected);
     }
   }

@@ -31,7 +31,7 @@ import {
   RUNS,
   smallBlocks,
   sortEntries,
-  userKeyHash,
+  findRow,
   type Entry,
 } from '../table-fixtures.js';
 
@@ -47,8 +47,7 @@ function newest(sorted: readonly Entry[], key: Uint8Array, revision: number): En
 }
 
 async function find(table: TableReader, key: Uint8Array, revision: number): Promise<string> {
-  const hash = userKeyHash(key);
-  let result = table.find(key, 0, key.length, hash, revision);
+  let result = findRow(table, key, revision);
   for (let waits = 0; result === BLOCKED; waits++) {
     assert.ok(waits < 100, 'find makes no progress');
     const at = table.blockedOn;
@@ -129,7 +128,7 @@ test('a 16 MiB value stands in a block of its own', async () => {
   const { bytes, finished } = buildTable(list);
   assert.equal(finished.blockCount, 3);
   const table = readTable(bytes);
-  assert.equal(table.find(list[1]!.key, 0, 5, userKeyHash(list[1]!.key), LATEST), FOUND);
+  assert.equal(findRow(table, list[1]!.key, LATEST), FOUND);
   assert.equal(
     Buffer.compare(table.takeFoundBytes().subarray(table.foundStart, table.foundStart + table.foundLength), big),
     0,
