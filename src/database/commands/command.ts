@@ -184,8 +184,11 @@ export interface Idempotent {
   readonly user?: string;
   /** Stays on this node, which checks the sender's rights again whenever the command has waited. */
   readonly sender?: Sender;
-  /** Stays on this node, which does not try the command again after its caller has gone (`isAbandoned`). */
-  readonly caller?: Caller | undefined;
+  /**
+   * Stays on this node, which does not try the command again after its caller has gone (`isAbandoned`). The port that
+   * has decoded the command sets the caller in place, because a copy would cost 5 % of a put.
+   */
+  caller?: Caller | undefined;
 }
 
 /** The client of a command, with its current rights. Each method returns the reason for a rejection, or null. */

@@ -122,8 +122,8 @@ export class UnaryRequests {
   }
 
   #execute(sink: AnswerSink, id: number, command: Command, done: Done): void {
-    const sent = { caller: sink.writerOf?.(id), ...command };
-    this.service.write(sent, sink.detailsOf?.(id)?.observe(command, done) ?? done);
+    command.caller = sink.writerOf?.(id);
+    this.service.write(command, sink.detailsOf?.(id)?.observe(command, done) ?? done);
   }
 
   #readTxn(sink: AnswerSink, id: number, txn: Txn): void {

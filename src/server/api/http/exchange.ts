@@ -138,7 +138,8 @@ export class Exchange implements AnswerTarget {
   /** Executes a command. With an Idempotency-Key it takes effect once. */
   write(command: Command, done: Done): void {
     const sent = withRetry(command, this.idempotencyKey, '', this.identity?.user);
-    this.service.write({ caller: this, ...sent }, this.details.observe(command, done));
+    sent.caller = this;
+    this.service.write(sent, this.details.observe(command, done));
   }
 
   /** Sends the answer unless the client has gone. `body` is read before this returns. */
