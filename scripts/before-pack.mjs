@@ -19,10 +19,7 @@ const isAfterInstall = env.npm_package_resolved === undefined && ['ci', 'install
 // npx in a clone links the clone for each command.
 const isForNpx = env.npm_command === 'exec' && !isCloneOfNpm;
 
-if (!isAfterInstall && !isForNpx) {
-  prepare();
-  leaveOutUnusedFolders();
-}
+if (!isAfterInstall && !isForNpx) prepare();
 if (!isSecondNpm && env.npm_config_global === 'true' && isCloneOfNpm) replaceGlobalLink();
 
 /**
@@ -34,20 +31,4 @@ function replaceGlobalLink() {
   if (!fs.lstatSync(folder, { throwIfNoEntry: false })?.isSymbolicLink() || fs.realpathSync(folder) !== root) return;
   fs.unlinkSync(folder);
   fs.mkdirSync(folder);
-}
-
-/**
- * The package carries the packages of AWS (`bundleDependencies`). npm walks each of them once for every package that
- * needs it, which takes over a minute of CPU time. Most of their files are for TypeScript and for bundlers of
- * browsers, and Node.js loads none of these.
- */
-function leaveOutUnusedFolders() {
-  const { packages } = JSON.parse(fs.readFileSync(path.join(root, 'package-lock.json'), 'utf8'));
-  for (const [name, { inBundle }] of Object.entries(packages)) {
-    if (inBundle !== true || !/^node_modules\/@(?:aws-sdk|smithy)\//.test(name)) continue;
-    for (const unused of ['dist-types', 'dist-es']) {
-      const folder = path.join(root, name, unused);
-      if (fs.existsSync(folder)) fs.writeFileSync(path.join(folder, '.npmignore'), '*\n');
-    }
-  }
 }

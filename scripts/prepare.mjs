@@ -131,10 +131,9 @@ function unlock() {
   fs.rmSync(path.join(root, LOCK), { force: true });
 }
 
+/** The container image is built with Node.js 24 (Dockerfile), so only older versions are refused. */
 function checkNode() {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  if (major > 20 || (major === 20 && minor >= 19)) return;
-  fail(`Cairn needs Node.js 20.19 or newer; this is ${process.version}.`);
+  if (Number.parseInt(process.versions.node) < 24) fail(`Cairn needs Node.js 26 or newer; this is ${process.version}.`);
 }
 
 // npm records what it installed in node_modules/.package-lock.json. Optional packages for other

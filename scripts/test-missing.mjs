@@ -9,8 +9,6 @@ export const ALLOWED_SKIPS = [
   // .ci/conformance does not download these examples. They run wherever the folder json-merge-patch exists.
   'the examples of RFC 7396 pass',
   'so do the examples of RFC 7396',
-  // Node.js 20 lacks the flag. The step for the newest Node.js runs this test.
-  'in a node, a cursor keeps fast fields although collections free all earlier cursors',
   // This test takes a minute, and runs with CAIRN_TEST_CHECK_PERF=1.
   'no request of `etcdctl check perf` fails',
 ];

@@ -45,7 +45,7 @@ const entryFolder = fs.mkdtempSync(path.join(root, '.build/test-processes-'));
 const entries = writeEntries(sharesProcesses ? sharedProcesses(files) : files.map((file) => [file]), entryFolder);
 // The tests, and all processes that they start, inherit the variables that this module sets.
 await import('../dist/test/platform/backup/no-aws.js');
-// Node.js 20 parses these certificates at the start of each process, and no quick test leaves the machine.
+// Node.js parses these certificates at the start of each process, and no quick test leaves the machine.
 if (files.every((file) => suiteOf(file) === 'quick')) delete process.env.NODE_EXTRA_CA_CERTS;
 const runner = spawn(
   process.execPath,

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
+import { monitorEventLoopDelay, type ELDHistogram } from 'node:perf_hooks';
 import type { ExternalIssuer } from './database/access/external-issuer.js';
 import { passwordProblem } from './database/access/logins.js';
 import type { NodeOptions } from './server/node/node-options.js';
@@ -141,7 +141,7 @@ export async function startNode(
   const { machine, output, encryptionKeys, stopSignal, isTerminal } = surroundings;
   const startedAtMs = markStart(new NodeClock());
   await prepareFastPaths(logger);
-  const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
+  const httpServer = chooseServer(config.httpServer);
   await checkPorts(config);
   const keys = encryptionKeys ?? (await readNodeKeys(config, (text) => logger.warn({}, text)));
   const options = { ...config, mirrorFrom: await mirrorFromOf(config), ...(keys && { encryptionKeys: keys }) };
@@ -206,9 +206,9 @@ export async function startNode(
       adminPassword,
       startedAtMs,
     });
-    const { description, reason, caveat } = httpServer;
+    const { description, reason } = httpServer;
     const level = isTerminal === true ? 'debug' : 'info';
-    logger[level]({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
+    logger[level]({ reason }, `the HTTP port uses ${description}`);
     await startServing(parts, node, clients, plugins);
     shutdown = new Shutdown({ ...config, node, clients, clock, onFatal });
     return runningNode(shutdown, node, clients, audit, closeAll);
@@ -501,7 +501,7 @@ async function prepareFastPaths(logger: Logger): Promise<void> {
 }
 
 /** Adds the call that stops the histogram to `open`. */
-function startLoopDelay(open: (() => unknown)[]): IntervalHistogram {
+function startLoopDelay(open: (() => unknown)[]): ELDHistogram {
   const delay = monitorEventLoopDelay({ resolution: LOOP_DELAY_RESOLUTION_MS });
   delay.enable();
   open.push(() => delay.disable());

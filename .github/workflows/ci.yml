@@ -24,14 +24,13 @@ jobs:
       matrix:
         # macos-latest runs on arm64.
         os: [ubuntu-latest, ubuntu-24.04-arm, macos-latest]
-        node: [24, 26]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       # It installs and builds by itself, as in a user's fresh clone.
       - run: npm test
 
@@ -55,7 +54,7 @@ jobs:
       - run: docker run --rm cairn --version
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       # The shards run in a container without Docker, so they skip these tests.
       - run: npm test -- deploy/compose
         env:

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: ${{ inputs.shard == 'all' && 240 || 90 }}
     container:
       # .ci/run installs Debian's packages, for which it must be root.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests mount file systems, create network namespaces, and wait until orphaned processes are reaped.
       options: --privileged --init --shm-size 2g
     env:

@@ -38,7 +38,7 @@ export class Watchers {
       this.#sockets.push(socket);
       const timer = setTimeout(() => reject(new Error('expected a watch to begin, found silence')), OPEN_LIMIT_MS);
       socket.on('error', reject);
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         clearTimeout(timer);
         resolve();
         for (let at = chunk.indexOf(EVENT); at >= 0; at = chunk.indexOf(EVENT, at + 1)) this.events++;

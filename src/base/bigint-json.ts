@@ -40,22 +40,10 @@ function hasRoundedPart(container: object, depth: number): boolean {
   return false;
 }
 
-/**
- * Works like `JSON.stringify`, but writes a bigint as its digits. It is several times slower. Node.js 20 lacks
- * `JSON.rawJSON`, so each bigint is first written as a string with a mark that occurs nowhere else in the text.
- */
+/** Works like `JSON.stringify`, but writes a bigint as its digits. It is several times slower. */
 export function stringifyWithBigints(value: unknown, replace: Replacer = (_, part) => part): string | undefined {
-  let hasBigint = false;
-  const textWith = (mark: string): string | undefined =>
-    JSON.stringify(value, function (this: Record<string, unknown>, name, given: unknown) {
-      const part = replace.call(this, name, given);
-      if (typeof part !== 'bigint') return part;
-      hasBigint = true;
-      return `${mark}${part}`;
-    });
-  const unmarked = textWith('');
-  if (!hasBigint) return unmarked;
-  let mark = 'bigint:';
-  while (unmarked!.includes(mark)) mark += mark;
-  return textWith(mark)!.replaceAll(new RegExp(`"${mark}(-?\\d+)"`, 'g'), '$1');
+  return JSON.stringify(value, function (this: Record<string, unknown>, name, given: unknown) {
+    const part = replace.call(this, name, given);
+    return typeof part === 'bigint' ? JSON.rawJSON(String(part)) : part;
+  });
 }

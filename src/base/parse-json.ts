@@ -1,4 +1,4 @@
-// `JSON.parse` of Node.js 24 and later can return a wrong member name (nodejs/node#63785). V8 compares the text of a name
+// `JSON.parse` can return a wrong member name (nodejs/node#63785). V8 compares the text of a name
 // with the names of earlier objects before it decodes the escapes. So after `{"C:\\":1}`, the text `{"C:\u00e9":1}` has
 // the member `C:\` too. A wrong name therefore comes from a name with an escape, and always contains a backslash.
 

@@ -120,7 +120,7 @@ export interface HttpResponse {
    */
   write(chunk: string | Uint8Array): boolean;
   /**
-   * `closeConnection` is not for streams: uWebSockets.js 20.30 would put a header behind the last
+   * `closeConnection` is not for streams: uWebSockets.js may put a header behind the last
    * chunk.
    */
   end(body?: string | Uint8Array, closeConnection?: boolean): HttpResponse;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Fifo } from '../../src/base/fifo.js';
 
-test('a fifo behaves as an array with push and shift', () => {
-  fc.assert(
+test('a fifo behaves as an array with push and shift', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(), { freq: 2 })), (steps) => {
       const fifo = new Fifo<number>();
       const oracle: number[] = [];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LinkedList, type ListEntry } from '../../src/base/linked-list.js';
 
-test('a linked list has the items of a Set with the same changes, also if an entry is removed twice', () => {
-  fc.assert(
+test('a linked list has the items of a Set with the same changes, also if an entry is removed twice', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(), { freq: 2 }), { size: 'medium' }), (steps) => {
       const list = new LinkedList<number>();
       const model = new Set<number>();

@@ -1,7 +1,6 @@
-// Node.js 20 has no fault here, so `.ci/run` also runs these tests on the newest Node.js.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseJsonText } from '../../src/base/parse-json.js';
 import { parseJson } from '../../src/client/json-value.js';
 
@@ -14,7 +13,7 @@ test('a member keeps its name after a document with a similar name was parsed', 
   assert.equal(JSON.stringify([first, second]), String.raw`[{"visits":0,"C:\\":1},{"visits":0,"C:é":2}]`);
 });
 
-test('random documents with escapes in their names are parsed exactly, one after the other', () => {
+test('random documents with escapes in their names are parsed exactly, one after the other', async () => {
   const text = fc.string({ unit: fc.constantFrom('\\', '"', '\n', 'n', 'é', 'u', ':', '}', ' '), maxLength: 3 });
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -36,7 +35,7 @@ test('random documents with escapes in their names are parsed exactly, one after
       assert.equal(JSON.stringify(kept.at(-1)), JSON.stringify(document));
     },
   );
-  fc.assert(property, { seed: 1, numRuns: 3000 });
+  await fc.assert(property, { seed: 1, numRuns: 3000 });
 });
 
 test('a text with a backslash in a name follows the rules of JSON.parse', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { xxHash32 } from '../../src/base/hash.js';
 import { partitionOf, partitionOfRange } from '../../src/base/placement.js';
 
@@ -27,8 +27,8 @@ test('only the first opening brace counts, and an empty or open tag is no tag', 
   for (const s of samples) assert.equal(place(`{${s}}{other}`), place(s));
 });
 
-test('the partition is in range, and the upper bits of the hash decide so that partitions can split', () => {
-  fc.assert(
+test('the partition is in range, and the upper bits of the hash decide so that partitions can split', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary', minLength: 1 }), fc.integer({ min: 0, max: 7 }), (key, power) => {
       const count = 2 ** power;
       const partition = place(key, count);
@@ -62,9 +62,9 @@ test('a range whose keys all begin with one hash tag lies in one partition', () 
   }
 });
 
-test('where one partition is said to hold a range, it holds every key of it', () => {
+test('where one partition is said to hold a range, it holds every key of it', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '{', '}', '~', '|'), minLength: 1, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, (a, b, key) => {
       const [start, end] = [a, b].map((name) => Buffer.from(name)) as [Buffer, Buffer];
       const only = partitionOfRange(start, end, 64);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SmallMap, type KeyIdentity } from '../../src/base/small-map.js';
 
 interface Numbered {
@@ -10,12 +10,12 @@ interface Numbered {
 const KEYS = 40;
 const NUMBERED: KeyIdentity<Numbered> = { isSame: (a, b) => a.number === b.number, nameOf: (key) => `k${key.number}` };
 
-test('a small map behaves as a Map, also while it grows to many keys and shrinks again', () => {
+test('a small map behaves as a Map, also while it grows to many keys and shrinks again', async () => {
   const run = fc.tuple(
     fc.constantFrom('set', 'set', 'delete', 'delete', 'clear'),
     fc.array(fc.nat(KEYS), { maxLength: 80, size: 'max' }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run), (runs) => {
       const map = new SmallMap<Numbered, number>(NUMBERED);
       const oracle = new Map<number, number>();

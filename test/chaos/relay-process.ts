@@ -37,7 +37,7 @@ class Flow {
   constructor(source: Socket, sink: Socket) {
     this.#source = source;
     this.#sink = sink;
-    source.on('data', (bytes) => this.#add(bytes));
+    source.on('data', (bytes: Buffer) => this.#add(bytes));
     source.on('close', () => this.#add(null));
     source.on('error', () => undefined);
     sink.on('drain', () => this.pump());

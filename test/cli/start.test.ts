@@ -72,10 +72,16 @@ test('the version and the list of commands load no command', (t) => {
   }
 });
 
-test('on Node.js 24 a command calls process.exit only if something keeps the process alive', () => {
+test('a command refuses a Node.js that is too old, before it loads the program', () => {
+  const preload = "Object.defineProperty(process.versions, 'node', { value: '22.20.0' })";
+  const flags = ['--import', `data:text/javascript,${encodeURIComponent(preload)}`];
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, CAIRN, '--version'], { encoding: 'utf8' });
+  assert.deepEqual([status, stdout, stderr], [1, '', 'error: Cairn needs Node.js 26 or newer; this is v22.20.0\n']);
+});
+
+test('a command calls process.exit only if something keeps the process alive', () => {
   for (const isKeptAlive of [false, true]) {
     const preload = `
-      Object.defineProperty(process.versions, 'node', { value: '24.0.0' });
       const { exit } = process;
       process.exit = (code) => (console.log('forced'), exit(code));
       const { setTimeout } = globalThis;

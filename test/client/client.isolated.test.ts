@@ -39,7 +39,7 @@ async function fakeServer(t: TestContext, onData: (socket: net.Socket, chunk: Bu
   const server = net.createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => undefined);
-    socket.on('data', (chunk) => onData(socket, chunk));
+    socket.on('data', (chunk: Buffer) => onData(socket, chunk));
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');

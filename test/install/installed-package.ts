@@ -120,6 +120,6 @@ async function checkEntries(folder: string): Promise<void> {
       for (const each of Object.keys(own)) assert.equal(required[each], imported[each]);
     }
     const require = createRequire(import.meta.resolve('cairn-kv/package.json'));
-    for (const name of require('./package.json').bundleDependencies) require(name);`;
+    require('@aws-sdk/credential-provider-node');`;
   await run(process.execPath, ['--input-type=module', '--eval', program], { cwd: folder });
 }

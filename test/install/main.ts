@@ -144,13 +144,13 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
 
   test('with the settings of a clone, npm install runs no script of a dependency and builds nothing', async (t) => {
     const cloned = await clone(t);
-    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies', 'bundleDependencies');
-    await npm(cloned, 'pkg', 'set', 'dependencies.bufferutil=*');
+    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies');
+    await npm(cloned, 'pkg', 'set', 'dependencies.classic-level=*');
     const output = await npm(cloned, 'install', '--foreground-scripts');
-    assert.ok(fs.existsSync(path.join(cloned, 'node_modules/bufferutil/binding.gyp')));
+    assert.ok(fs.existsSync(path.join(cloned, 'node_modules/classic-level/binding.gyp')));
     assert.ok(!fs.existsSync(path.join(cloned, 'dist')));
     if (/^11\.(?:[6-9]|1[0-5])\./.test(npmVersion)) t.diagnostic(`npm ${npmVersion} has no allowScripts`);
-    else assert.doesNotMatch(output, /^> bufferutil@/m);
+    else assert.doesNotMatch(output, /^> classic-level@/m);
   });
 
   test('npx in a clone runs the command of the clone', async () => {

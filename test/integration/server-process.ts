@@ -11,7 +11,7 @@ export const CHEAP_START = {
   CAIRN_LOG_SEGMENT_SIZE_MB: '18',
   // Each thread loads its own modules.
   CAIRN_WORKERS: '1',
-  // Node.js 20 parses these certificates and all of its own at the start, which takes 0.1 s.
+  // Node.js parses these certificates and all of its own at the start, which takes 0.1 s.
   NODE_EXTRA_CA_CERTS: undefined,
 };
 

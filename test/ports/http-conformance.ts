@@ -270,35 +270,32 @@ export function httpConformance(server: TestedServer): void {
     assert.equal(await closed, '');
   });
 
-  // Version 20.30 waits for the time-out instead. `chooseServer` says so.
-  if (server.kind !== 'old uws') {
-    const headers = (count: number): string => Array.from({ length: count }, (_, i) => `X-${i}: 1\r\n`).join('');
-    const inPieces = (text: string): string[] => text.match(/[^]{1,1448}/g)!;
+  const headers = (count: number): string => Array.from({ length: count }, (_, i) => `X-${i}: 1\r\n`).join('');
+  const inPieces = (text: string): string[] => text.match(/[^]{1,1448}/g)!;
 
-    it('a head within the limits is answered, with any names, also in pieces', async (t) => {
-      const { port } = await listen(t, ok);
-      for (const lines of [
-        'X_Tenant.id: 1\r\n',
-        headers(MAX_HEADERS - 1),
-        `Cookie: ${'x'.repeat(MAX_HEAD_BYTES - 100)}\r\n`,
-      ]) {
-        assert.match(await converse(await server.connect(port), inPieces(get('/', lines)), /ok$/), /^HTTP\/1\.1 200/);
-      }
-    });
+  it('a head within the limits is answered, with any names, also in pieces', async (t) => {
+    const { port } = await listen(t, ok);
+    for (const lines of [
+      'X_Tenant.id: 1\r\n',
+      headers(MAX_HEADERS - 1),
+      `Cookie: ${'x'.repeat(MAX_HEAD_BYTES - 100)}\r\n`,
+    ]) {
+      assert.match(await converse(await server.connect(port), inPieces(get('/', lines)), /ok$/), /^HTTP\/1\.1 200/);
+    }
+  });
 
-    it('a head beyond the limits gets 431, and the connection ends', async (t) => {
-      const { port } = await listen(t, ok);
-      for (const lines of [headers(MAX_HEADERS), `Cookie: ${'x'.repeat(MAX_HEAD_BYTES)}\r\n`]) {
-        assert.match(await converse(await server.connect(port), [get('/', lines)]), /^HTTP\/1\.1 431/);
-      }
-    });
+  it('a head beyond the limits gets 431, and the connection ends', async (t) => {
+    const { port } = await listen(t, ok);
+    for (const lines of [headers(MAX_HEADERS), `Cookie: ${'x'.repeat(MAX_HEAD_BYTES)}\r\n`]) {
+      assert.match(await converse(await server.connect(port), [get('/', lines)]), /^HTTP\/1\.1 431/);
+    }
+  });
 
-    it('HTTP/1.0 is answered', async (t) => {
-      const { port } = await listen(t, ok);
-      const text = await converse(await server.connect(port), ['GET / HTTP/1.0\r\n\r\n']);
-      assert.match(text, server.kind === 'node' ? /^HTTP\/1\.1 200[^]*ok$/ : /^HTTP\/1\.1 505/);
-    });
-  }
+  it('HTTP/1.0 is answered', async (t) => {
+    const { port } = await listen(t, ok);
+    const text = await converse(await server.connect(port), ['GET / HTTP/1.0\r\n\r\n']);
+    assert.match(text, server.kind === 'node' ? /^HTTP\/1\.1 200[^]*ok$/ : /^HTTP\/1\.1 505/);
+  });
 
   if (server.kind === 'node') {
     it('a stream for HTTP/1.0 has no chunks, and ends with the connection', async (t) => {

@@ -40,7 +40,7 @@ export interface TestedServer {
   readonly name: string;
   readonly http: Http;
   readonly hasTls: boolean;
-  readonly kind: 'node' | 'uws' | 'old uws';
+  readonly kind: 'node' | 'uws';
   /** Errors only close the socket. */
   connect(port: number, options?: { readonly host?: string; readonly shown?: KeyAndCertificate }): Promise<net.Socket>;
 }
@@ -69,5 +69,5 @@ export const SERVERS: readonly TestedServer[] = [null, CERTIFICATE].flatMap((cer
   const node = tested('node', 'node:net', new NodeHttp({ certificate }), hasTls);
   if (library === null) return [node];
   const uws = new UwsHttp(library.uws, { certificate });
-  return [node, tested(library.isOld ? 'old uws' : 'uws', library.description, uws, hasTls)];
+  return [node, tested('uws', library.description, uws, hasTls)];
 });

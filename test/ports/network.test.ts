@@ -39,7 +39,7 @@ test('the real network sends the writes of one call back, and of the promises it
   });
   const chunks: string[] = [];
   const client = net.connect(listener.port, '127.0.0.1');
-  client.on('data', (chunk) => chunks.push(chunk.toString()));
+  client.on('data', (chunk: Buffer) => chunks.push(chunk.toString()));
   await untilReal(() => server !== undefined);
   const connection = server!;
   setImmediate(() => {
@@ -72,7 +72,7 @@ test('the real network never reuses memory that a slow reader has not taken', as
   assert.ok(servers[0]!.bufferedBytes > 0);
   const received: Buffer[] = [];
   let length = 0;
-  slow.on('data', (chunk) => {
+  slow.on('data', (chunk: Buffer) => {
     received.push(chunk);
     length += chunk.length;
   });

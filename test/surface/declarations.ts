@@ -1,6 +1,7 @@
 /** Asks the compiler what the built .d.ts files declare, as an editor of a user would. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { createFileSystemLayer } from 'typescript/fs';
 import {
   API,
   ModifierFlags,
@@ -11,7 +12,7 @@ import {
   type Project,
   type Symbol as Declared,
   type Type,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 
 /** How many members deep a line goes, as in `CairnClient.txn(1).compare.key`. It ends recursive types. */
 const MAX_DEPTH = 5;
@@ -20,15 +21,10 @@ const MAX_DEPTH = 5;
 export function withDeclarations<T>(root: string, files: readonly string[], read: (project: Project) => T): T {
   const path = join(root, 'tsconfig.surface.json');
   const text = JSON.stringify({ extends: './tsconfig.json', include: [], files });
-  const compiler = new API({
-    cwd: root,
-    fs: {
-      fileExists: (name) => (name === path ? true : undefined),
-      readFile: (name) => (name === path ? text : undefined),
-    },
-  });
+  const compiler = new API({ cwd: root });
   try {
-    return read(compiler.updateSnapshot({ openProjects: [path] }).getProject(path)!);
+    const fileSystem = createFileSystemLayer([[path, text]]);
+    return read(compiler.createSnapshot({ openProjects: [path], fileSystem }).getConfiguredProject(path)!);
   } finally {
     compiler.close();
   }
@@ -66,7 +62,7 @@ export function exportLines(project: Project, entries: ReadonlyMap<string, strin
   return exported.flatMap(({ path, symbol }) => {
     const lines = [path];
     if ((symbol.flags & SymbolFlags.Value) !== 0) {
-      const type = checker.getTypeOfSymbol(symbol)!;
+      const type = checker.getTypeOfSymbol(symbol);
       lines.push(...members.ofSignatures(path, type, 0));
       if ((symbol.flags & SymbolFlags.Class) === 0) lines.push(...members.of(path, type, 0));
     }
@@ -125,7 +121,7 @@ class MemberLines {
     for (const member of this.#checker.getPropertiesOfType(type).filter(isPublic)) {
       // The compiler numbers the names of symbols: __@asyncDispose@17.
       const line = `${path}.${member.name.replace(/^__@(\w+)@\d+$/, '[Symbol.$1]')}`;
-      yield* [line, ...this.of(line, this.#checker.getTypeOfSymbol(member)!, depth + 1)];
+      yield* [line, ...this.of(line, this.#checker.getTypeOfSymbol(member), depth + 1)];
     }
   }
 
@@ -134,9 +130,9 @@ class MemberLines {
       for (const signature of this.#checker.getSignaturesOfType(type, kind)) {
         for (const [index, parameter] of signature.getParameters().entries()) {
           const line = `${path}(${index + 1})`;
-          yield* [line, ...this.of(line, this.#checker.getTypeOfSymbol(parameter)!, depth + 1)];
+          yield* [line, ...this.of(line, this.#checker.getTypeOfSymbol(parameter), depth + 1)];
         }
-        yield* this.of(`${path}()`, this.#checker.getReturnTypeOfSignature(signature)!, depth + 1);
+        yield* this.of(`${path}()`, this.#checker.getReturnTypeOfSignature(signature), depth + 1);
       }
     }
   }

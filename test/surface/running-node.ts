@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
-import type { Registry } from 'prom-client';
+import type { Registry } from '@prometheus-io/client';
 import { Durations } from '../../src/server/observability/durations.js';
 import { Metrics } from '../../src/server/observability/metrics.js';
 import { startInProcess } from '../integration/node-in-process.js';

@@ -38,7 +38,7 @@ export async function checkIndexes(nodes: Nodes, prefix: string): Promise<void> 
   await untilReady(nodes);
   const keys = async (query: object): Promise<string[]> => {
     const body = { ...query, prefix: `${prefix}doc:`, keysOnly: true };
-    const page = (await nodes.ask('http', 'POST', '/query', { body })) as QueryPageJson<{ key: string }>;
+    const page = await nodes.ask<QueryPageJson<{ key: string }>>('http', 'POST', '/query', { body });
     return page.items.map(({ key }) => key);
   };
   const compare = async (name: string, query: object): Promise<void> => {
@@ -61,7 +61,7 @@ function nameOf(prefix: string, name: string): string {
 
 function untilReady(nodes: Nodes): Promise<void> {
   return until('all indexes are ready', async () => {
-    const { items } = (await nodes.ask('http', 'GET', '/indexes')) as { items: IndexJson[] };
+    const { items } = await nodes.ask<{ items: IndexJson[] }>('http', 'GET', '/indexes');
     return items.every(({ state }) => state === 'ready');
   });
 }

@@ -40,8 +40,9 @@ const watch: Task = async (client, items, store) => {
     stream.send({ createRequest: { key: Buffer.from(items[i]![0]) } });
     assert.equal((await stream.next()).canceled, false);
   });
+  const leader = await store.leader();
   const events = forEachNumber(items.length, 1, async () => assert.equal((await stream.next()).events.length, 1));
-  await Promise.all([putAll(await store.leader(), items), events]);
+  await Promise.all([putAll(leader, items), events]);
   await forEachNumber(items.length, IN_FLIGHT, async (watchId) => {
     stream.send({ cancelRequest: { watchId } });
     assert.equal((await stream.next()).canceled, true);

@@ -33,8 +33,8 @@ type Colour = 'red' | 'green' | 'yellow' | 'cyan';
 /** Colours text for stderr, or for `stream`, if that is a terminal. */
 export function colour(terminal: Terminal, name: Colour, text: string, stream: Stream = terminal.stderr): string {
   if (stream.isTTY !== true || terminal.environment['NO_COLOR']) return text;
-  // Not `styleText`: from Node.js 22 on it asks whether the stdout of the process is a terminal.
-  const [begin, end] = inspect.colors[name]!;
+  // Not `styleText`, which asks whether the stdout of the process is a terminal.
+  const [begin, end] = inspect.colors[name];
   return ownSequence(stream, `\x1b[${begin}m`) + text + ownSequence(stream, `\x1b[${end}m`);
 }
 
@@ -107,12 +107,12 @@ export function rawRows(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => `${row.map(rawCell).join('\t')}\n`).join('');
 }
 
-let stringWidth: typeof import('string-width') | undefined;
+let stringWidth: typeof import('string-width').default | undefined;
 
 /** The columns that text takes in a terminal. Most text is ASCII, so the library is loaded only for other text. */
 function widthOf(text: string): number {
   if (!/[^ -~]/.test(text)) return text.length;
-  stringWidth ??= createRequire(import.meta.url)('string-width') as typeof import('string-width');
+  stringWidth ??= (createRequire(import.meta.url)('string-width') as typeof import('string-width')).default;
   return stringWidth(text);
 }
 

@@ -7,7 +7,6 @@
 // MVCC history above the resolved revision.
 
 import { CairnError } from '../../base/errors.js';
-import { groupBy } from '../../base/group-by.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -307,7 +306,9 @@ export class ChangeFeed {
       followed.isAlone = followed.roundMs > -Infinity;
       followed.roundMs = nowMs;
     }
-    return groupBy(due, ({ group, isAlone }) => (isAlone ? group.name : this.#options.host.leaderOf(group))).values();
+    return Map.groupBy(due, ({ group, isAlone }) =>
+      isAlone ? group.name : this.#options.host.leaderOf(group),
+    ).values();
   }
 
   async #round(part: readonly Followed[]): Promise<void> {

@@ -6,7 +6,6 @@
 // itself.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { groupBy } from '../../base/group-by.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
@@ -95,7 +94,7 @@ export class ExpiryCleanup {
       while (host.proposing.refusal()?.code === 'overloaded') await sleep(clock, GATHER_MS);
       const renewals = this.#queue.splice(0, MAX_ROWS_PER_ENTRY);
       for (const { key } of renewals) this.#queuedBytes -= bytesOf(key);
-      const byPartition = groupBy(await this.#staleRowsOf(renewals), (row) => readExpiryKey(row, 0).partition);
+      const byPartition = Map.groupBy(await this.#staleRowsOf(renewals), (row) => readExpiryKey(row, 0).partition);
       // A step that is rejected leaves its rows behind. A partition that cannot commit must not delay the others.
       for (const [partition, rows] of byPartition) void this.#execute(partition, new DeleteExpiryRows(rows));
     }

@@ -1,5 +1,5 @@
 // Decodes a JSON Web Key Set (JWKS, RFC 7517), in which an issuer of tokens publishes its public keys.
-import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject, type webcrypto } from 'node:crypto';
 
 export type SignatureAlgorithm = 'EdDSA' | 'ES256' | 'RS256';
 
@@ -16,7 +16,7 @@ const MIN_RSA_BITS = 2048;
 export function keysOfSet(set: unknown): readonly VerifyingKey[] | null {
   const keys = (set as { keys?: unknown } | null)?.keys;
   if (!Array.isArray(keys)) return null;
-  return keys.flatMap((jwk: (JsonWebKey & { kid?: unknown; alg?: unknown; use?: unknown }) | null) => {
+  return keys.flatMap((jwk: (webcrypto.JsonWebKey & { kid?: unknown; alg?: unknown; use?: unknown }) | null) => {
     if (jwk === null) return [];
     const algorithm = algorithmOf(jwk);
     if (algorithm === null || (jwk.use !== undefined && jwk.use !== 'sig')) return [];
@@ -31,7 +31,7 @@ export function keysOfSet(set: unknown): readonly VerifyingKey[] | null {
   });
 }
 
-function algorithmOf({ kty, crv }: JsonWebKey): SignatureAlgorithm | null {
+function algorithmOf({ kty, crv }: webcrypto.JsonWebKey): SignatureAlgorithm | null {
   if (kty === 'OKP' && crv === 'Ed25519') return 'EdDSA';
   if (kty === 'EC' && crv === 'P-256') return 'ES256';
   return kty === 'RSA' ? 'RS256' : null;

@@ -3,12 +3,9 @@
 
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
-import { requireNative } from '../../base/native-module.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { machineLimits } from '../process/machine-limits.js';
 
-/** Node.js 21 and 22.1 have no `zlib.crc32`. */
-const { crc32 } = requireNative('@node-rs/crc32') as typeof import('@node-rs/crc32');
 const deflateRaw = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.deflateRaw);
 
 const PIECE_BYTES = 2 << 20;
@@ -46,7 +43,7 @@ export async function gzipInParallel(bytes: Uint8Array): Promise<Uint8Array> {
     appended = Promise.all([threads.run(() => deflateRaw(pieceAt(i), options)), appended]).then(([packed]) => {
       output.set(packed, length);
       length += packed.length;
-      crc = crc32(pieceAt(i), crc);
+      crc = zlib.crc32(pieceAt(i), crc);
     });
   }
   await appended;

@@ -210,7 +210,7 @@ function secretsOf({ accessKeyId, secretAccessKey, sessionToken = '' }: S3Creden
 
 /** Runs on libuv's pool. */
 async function sha256(bytes: Uint8Array): Promise<Buffer> {
-  return Buffer.from(await crypto.subtle.digest('SHA-256', bytes));
+  return Buffer.from(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>));
 }
 
 /** `fetch` says only that it failed. Its cause says why. */

@@ -4,7 +4,7 @@
  * of the log.
  *
  * A fixed number of connections does not do: the store needs more descriptors as it grows, and
- * uWebSockets.js 20.30 neither counts nor refuses connections. So the node holds spare descriptors.
+ * uWebSockets.js cannot limit its connections. So the node holds spare descriptors.
  * When no other is left, the ports stop growing, and then the spare ones are closed for the store
  * to use. That is a shortage. It ends when the node can hold them again.
  *

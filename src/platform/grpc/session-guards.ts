@@ -4,11 +4,6 @@ import type { Http2Session, Http2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { GrpcLimits } from './limits.js';
 
-/** Before Node.js 22.10, nghttp2's limits cannot be changed. */
-const FIXED_RESET_LIMITS = { resetBurst: 1000, resetsPerSecond: 33 };
-const [NODE_MAJOR = 0, NODE_MINOR = 0] = process.versions.node.split('.').map(Number);
-const HAS_RESET_OPTIONS = NODE_MAJOR > 22 || (NODE_MAJOR === 22 && NODE_MINOR >= 10);
-
 /**
  * Beyond its limit for cancelled streams, nghttp2 sends GOAWAY with an error, and some clients then fail all their
  * calls. After a graceful GOAWAY, that limit does not apply: open calls continue, and new calls use a new connection.
@@ -16,7 +11,7 @@ const HAS_RESET_OPTIONS = NODE_MAJOR > 22 || (NODE_MAJOR === 22 && NODE_MINOR >=
  * already closed, which Node.js does not report. Returns the function to call for each stream.
  */
 export function limitCancellations(session: Http2Session, limits: GrpcLimits): (stream: Http2Stream) => void {
-  const { resetBurst, resetsPerSecond } = HAS_RESET_OPTIONS ? limits : FIXED_RESET_LIMITS;
+  const { resetBurst, resetsPerSecond } = limits;
   let recentCount = 0;
   let countedAtMs = 0;
   const count = (): void => {

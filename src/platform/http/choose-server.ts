@@ -7,24 +7,14 @@ import { findUws, glibcVersion, MAKERS_PACKAGE, type UwsLibrary, type UwsSearch 
 
 /** The server of the data port. */
 export interface ChosenServer {
-  /** Names the server, for example "uWebSockets.js 20.57.0" or "node:net of Node.js 22.12.0". */
+  /** Names the server, for example "uWebSockets.js 20.57.0" or "node:net of Node.js 26.1.0". */
   readonly description: string;
   readonly reason: string;
-  /** What this server gets wrong, and the remedy; '' if nothing is known. */
-  readonly caveat: string;
   make(options: HttpOptions): Http;
 }
 
-const UNANSWERED =
-  'This version does not answer HTTP/1.0, a header name with "_" or ".", 49 or more headers, or a head ' +
-  'above 4 KB that arrives in pieces. If clients or proxies send such requests, use --http-server node';
-
 /** Throws `configuration` if `wanted` is `uws` and no build of it runs here. */
-export function chooseServer(
-  wanted: 'auto' | 'uws' | 'node',
-  hasTls: boolean,
-  find: () => UwsSearch = findUws,
-): ChosenServer {
+export function chooseServer(wanted: 'auto' | 'uws' | 'node', find: () => UwsSearch = findUws): ChosenServer {
   if (wanted === 'node') return nodeServer('--http-server node asks for it');
   const { library, passedOver } = find();
   const also = passedOver === '' ? '' : `; ${passedOver}`;
@@ -34,21 +24,17 @@ export function chooseServer(
     const remedy = 'Use --http-server auto, or install a release of uWebSockets.js that supports both';
     throw new CairnError('configuration', `--http-server uws: ${missing}. ${remedy}`);
   }
-  if (wanted === 'auto' && hasTls && library.isOld) {
-    return nodeServer(`only ${library.description} runs here, which is too old for TLS${also}`);
-  }
   const why = wanted === 'uws' ? '--http-server uws asks for it' : 'it is the default where it loads';
   return {
     description: library.description,
     reason: `${why}; ${origin(library)}${also}`,
-    caveat: library.isOld ? UNANSWERED : '',
     make: (options) => new UwsHttp(library.uws, options),
   };
 }
 
 function nodeServer(reason: string): ChosenServer {
   const description = `node:net of Node.js ${process.versions.node}`;
-  return { description, reason, caveat: '', make: (options) => new NodeHttp(options) };
+  return { description, reason, make: (options) => new NodeHttp(options) };
 }
 
 function origin({ packageName }: UwsLibrary): string {

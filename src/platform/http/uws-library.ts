@@ -1,7 +1,6 @@
 /**
- * Finds a build of uWebSockets.js that runs here. Its makers publish it on GitHub only, so the two
- * copies that Cairn depends on are builds by others (docs/operate/http-servers.md). A release of
- * the makers that the operator has installed goes first.
+ * Finds a build of uWebSockets.js that runs here. Its makers publish it on GitHub only, so the container image has a
+ * fork (docs/operate/http-servers.md). A release of the makers that the operator has installed goes first.
  */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -25,7 +24,7 @@ export type App = {
   close(): App;
 };
 
-/** The part of the makers' API that Cairn uses. Every release from 20.30 on has it. */
+/** The part of the makers' API that Cairn uses. Every release from 20.57 on has it. */
 export interface UwsModule {
   App(): App;
   SSLApp(options: { readonly key_file_name: string; readonly cert_file_name: string }): App;
@@ -40,8 +39,6 @@ export interface UwsLibrary {
   readonly description: string;
   /** The name in its package.json. */
   readonly packageName: string;
-  /** It is older than 20.57, so it may have the faults of 20.30. */
-  readonly isOld: boolean;
 }
 
 export interface UwsSearch {
@@ -53,8 +50,7 @@ export interface UwsSearch {
 
 export const MAKERS_PACKAGE = 'uWebSockets.js';
 /** Versions 20.x are compared by their x. */
-const OLDEST_USABLE = 30;
-const OLDEST_SOUND = 57;
+const OLDEST_USABLE = 57;
 
 const require = createRequire(import.meta.url);
 
@@ -62,39 +58,27 @@ const require = createRequire(import.meta.url);
  * `folders`: where to look for the makers' release. Default: wherever Node.js looks for packages.
  */
 export function findUws(folders: readonly string[] = require.resolve.paths(MAKERS_PACKAGE) ?? []): UwsSearch {
-  // The library reads this when it is loaded. Version 20.30 does not.
+  // The library reads this when it is loaded.
   process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(MAX_HEAD_BYTES);
   let passedOver = '';
   // The fork is installed under the makers' name, but has its own in package.json.
   for (const directory of folders.map((folder) => join(folder, MAKERS_PACKAGE))) {
     try {
       if (!existsSync(directory) || manifestIn(directory).name !== MAKERS_PACKAGE) continue;
-      return { library: load(directory, 'uws.js', ''), passedOver: '' };
+      return { library: load(directory), passedOver: '' };
     } catch (error) {
       passedOver ||= `${directory} is not used: ${(error as Error).message.split('\n')[0]}`;
     }
   }
-  for (const loadCopy of [loadFork, loadForOldGlibc]) {
-    try {
-      return { library: loadCopy(), passedOver };
-    } catch {
-      // It has no binary for this Node.js, or needs a newer glibc.
-    }
+  try {
+    return { library: load(dirname(require.resolve(MAKERS_PACKAGE))), passedOver };
+  } catch {
+    // The fork is not installed, has no binary for this Node.js, or needs a newer glibc.
+    return { library: null, passedOver };
   }
-  return { library: null, passedOver };
 }
 
-function loadFork(): UwsLibrary {
-  return load(dirname(require.resolve(MAKERS_PACKAGE)), 'uws.js', '');
-}
-
-/** Loads the binary directly: the package's own entry would fall back to a slow replacement. */
-function loadForOldGlibc(): UwsLibrary {
-  const binary = `binaries/uws_${process.platform}_${process.arch}_${process.versions.modules}.node`;
-  return load(dirname(require.resolve('uws-glibc227/package.json')), binary, ' (for glibc 2.27)');
-}
-
-function load(directory: string, entry: string, remark: string): UwsLibrary {
+function load(directory: string): UwsLibrary {
   const { name, version } = manifestIn(directory);
   const [major, minor = 0] = version.split('.').map(Number);
   if (major !== 20 || minor < OLDEST_USABLE)
@@ -102,10 +86,9 @@ function load(directory: string, entry: string, remark: string): UwsLibrary {
       `this version of uWebSockets.js is not supported: expected 20.${OLDEST_USABLE} or a later 20.x, found ${version}`,
     );
   return {
-    uws: require(join(directory, entry)) as UwsModule,
-    description: `uWebSockets.js ${version}${remark}`,
+    uws: require(join(directory, 'uws.js')) as UwsModule,
+    description: `uWebSockets.js ${version}`,
     packageName: name,
-    isOld: minor < OLDEST_SOUND,
   };
 }
 

@@ -8,7 +8,7 @@
 // - It raises the limit of the heap to a fixed headroom, for the buffers that outlive the minor collections. V8 reads
 //   the flag for that at the end of each full collection, so the node adapts the flag to the heap after every collection.
 
-import { constants, PerformanceObserver, type NodeGCPerformanceDetail, type PerformanceEntry } from 'node:perf_hooks';
+import { constants, PerformanceObserver, type PerformanceEntry } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
 
@@ -38,7 +38,7 @@ export function heapGrowthPercent(heapBytes: number, headroomBytes: number): num
 }
 
 export function isFullCollection(entry: PerformanceEntry): boolean {
-  const { detail } = entry as PerformanceEntry & { readonly detail: NodeGCPerformanceDetail };
+  const { detail } = entry as PerformanceEntry & { readonly detail: { readonly kind: number } };
   return detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
 

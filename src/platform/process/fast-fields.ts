@@ -8,10 +8,7 @@ import { setFlagsFromString } from 'node:v8';
 /** The largest class has about 40 fields. */
 const MAX_FAST_FIELDS = 64;
 
-/** V8 11, which Node.js 20 has, lacks the flag. */
-export const CAN_KEEP_FIELDS_FAST: boolean = Number.parseInt(process.versions.v8, 10) >= 12;
-
 /** Applies to all threads of the process. */
 export function keepFieldsFast(): void {
-  if (CAN_KEEP_FIELDS_FAST) setFlagsFromString(`--fast-properties-soft-limit=${MAX_FAST_FIELDS}`);
+  setFlagsFromString(`--fast-properties-soft-limit=${MAX_FAST_FIELDS}`);
 }

@@ -13,8 +13,7 @@ export interface MachineLimits {
 
 /**
  * What this process may use: the machine, or less where a container or systemd sets a limit.
- * Node.js 20 knows nothing of a CPU quota, nor of a limit on a parent of the process's control
- * group. `root` stands before each path.
+ * Node.js rounds a CPU quota down, and does not tell a quota from a number of cores. `root` stands before each path.
  */
 export function machineLimits(root = ''): MachineLimits & { readonly hasQuota: boolean } {
   const { cores: quota, memoryBytes } = cgroupLimits(root);
@@ -23,8 +22,8 @@ export function machineLimits(root = ''): MachineLimits & { readonly hasQuota: b
 }
 
 /**
- * Counts the cores on which this process may run. From libuv 1.49 on, `availableParallelism` returns a CPU quota
- * instead, rounded down. The affinity mask may include cores that are offline.
+ * Counts the cores on which this process may run. Under a CPU quota, `availableParallelism` returns the quota
+ * instead. The affinity mask may include cores that are offline.
  */
 function allowedCores(root: string): number {
   const affinity = /^Cpus_allowed_list:\s*(\S+)/m.exec(readSystemFile(`${root}/proc/self/status`))?.[1] ?? '';
@@ -43,7 +42,7 @@ function coreNumbers(list: string): number[] {
 
 /**
  * Block reads may use three quarters of libuv's pool, so that syncs never wait behind them. A node cannot enlarge the
- * pool itself, because Node.js 20 starts the pool to load the first module.
+ * pool itself, because Node.js may start the pool to load the first module.
  */
 export function concurrentDiskReads(environment: NodeJS.ProcessEnv): number {
   const threads = Number.parseInt(environment['UV_THREADPOOL_SIZE'] ?? DEFAULT_LIBUV_THREADS, 10);

@@ -1,23 +1,36 @@
 // Loads the NATS libraries, so only a node that delivers to NATS imports this file.
 //
 // The library's own `connect` can't be aborted, and leaves its socket open if a server accepts the
-// connection and then says nothing. With an IP address it checks the certificate for `localhost`.
-// So its transport gets a socket and a host from here. That relies on its internals, and the
-// version in package.json is exact.
+// connection and then says nothing. So its transport gets a socket from here. That relies on its
+// internals, and the version in package.json is exact.
+import { createRequire } from 'node:module';
 import net from 'node:net';
-import { jetstream } from '@nats-io/jetstream';
-import {
-  errors,
-  NatsConnectionImpl,
-  Parser,
-  setTransportFactory,
-  type ConnectionOptions,
-  type ProtocolHandler,
-} from '@nats-io/transport-node';
-import { NodeTransport } from '@nats-io/transport-node/lib/node_transport.js';
+import path from 'node:path';
+import type { ConnectionOptions, ProtocolHandler, Parser as NatsParser, Transport } from '@nats-io/transport-node';
 import { credentialsOf, hostOf, parseSinkAddress } from '../../base/sink-address.js';
 import { LARGE_BATCH_REMEDY, SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.js';
 import { networkReason } from './network-reason.js';
+
+/** The members of the library's transport that this file uses. */
+interface NodeTransport extends Transport {
+  socket: net.Socket;
+  readonly options: ConnectionOptions;
+  dial(): Promise<net.Socket>;
+  tlsFirst(): Promise<net.Socket>;
+  peekInfo(): Promise<unknown>;
+  startTLS(): Promise<net.Socket>;
+}
+
+// The package does not export its transport. `import` would load a second copy of the classes that the transport uses.
+const require = createRequire(import.meta.url);
+const entry = require.resolve('@nats-io/transport-node');
+const { errors, NatsConnectionImpl, Parser, setTransportFactory } = require(
+  entry,
+) as typeof import('@nats-io/transport-node');
+const { NodeTransport } = require(path.join(entry, '../node_transport.js')) as {
+  NodeTransport: new () => NodeTransport;
+};
+const { jetstream } = require('@nats-io/jetstream') as typeof import('@nats-io/jetstream');
 
 export interface NatsConnection {
   readonly isClosed: boolean;
@@ -40,7 +53,7 @@ class AbortableTransport extends NodeTransport {
     });
   }
 
-  override async tlsFirst(): ReturnType<NodeTransport['tlsFirst']> {
+  override async tlsFirst(): Promise<net.Socket> {
     this.socket = await this.dial();
     return this.startTLS().catch((error: NodeJS.ErrnoException | undefined) => {
       throw error === undefined || NO_HANDSHAKE.test(error.code ?? '') ? new GreetsFirst() : error;
@@ -48,7 +61,7 @@ class AbortableTransport extends NodeTransport {
   }
 
   /** The library keeps all bytes until the first line ends, and copies them again for each chunk. */
-  override peekInfo(): ReturnType<NodeTransport['peekInfo']> {
+  override peekInfo(): Promise<unknown> {
     const { socket } = this;
     socket.on('data', () => {
       if (socket.bytesRead > MAX_GREETING_BYTES) socket.destroy(new NatsProblem(OTHER_PROTOCOL));
@@ -56,19 +69,12 @@ class AbortableTransport extends NodeTransport {
     // It removes all listeners when it has the line.
     return super.peekInfo();
   }
-
-  override startTLS(): ReturnType<NodeTransport['startTLS']> {
-    const { host } = (this.options as OwnOptions).own;
-    const tls = net.isIP(host) === 0 ? { host, servername: host } : { host };
-    this.options = { ...this.options, tls: tls as NonNullable<ConnectionOptions['tls']> };
-    return super.startTLS();
-  }
 }
 
 // The library prints what it can't parse to standard output, which is the node's log, and then reads
 // no more. So its parser ends the connection instead.
-const parse = Object.getOwnPropertyDescriptor(Parser.prototype, 'parse')!.value as Parser['parse'];
-Parser.prototype.parse = function (this: Parser, bytes: Uint8Array): void {
+const parse = Object.getOwnPropertyDescriptor(Parser.prototype, 'parse')!.value as NatsParser['parse'];
+Parser.prototype.parse = function (this: NatsParser, bytes: Uint8Array): void {
   try {
     parse.call(this, bytes);
   } catch {

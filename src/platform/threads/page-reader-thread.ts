@@ -19,7 +19,7 @@ export function startPageReaderThread(listener: ThreadListener<Page | null>): Me
   return {
     send: (message) => worker.postMessage(message),
     stop: () => {
-      // `terminate` can crash Node.js 20 while the thread is loading its modules.
+      // `terminate` can crash the process while the thread is loading its modules.
       worker.postMessage(null);
       return exited;
     },

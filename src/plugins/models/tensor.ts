@@ -2,13 +2,13 @@
 // each element is checked first. JSON has no NaN or Infinity, and most of its readers round integers
 // beyond 2^53. Both directions write those as strings, as the JSON of Protocol Buffers does.
 
-import { HALF_OVERFLOW, halfBitsOf, halfOfBits } from './half-float.js';
 import type { Datatype, TensorSpec } from './model-json.js';
 import { foundText, invalidInput } from './refusal.js';
 
 export type { Datatype, TensorSpec };
 
 export type TensorData =
+  | Float16Array
   | Float32Array
   | Float64Array
   | Int8Array
@@ -62,12 +62,9 @@ const TYPES: Readonly<Record<Datatype, ElementType>> = {
   },
   FP16: {
     expected: 'a number in the range of FP16',
-    allocate: (length) => new Uint16Array(length),
-    read(value) {
-      const number = typeof value === 'number' && Math.abs(value) < HALF_OVERFLOW ? value : notFinite(value);
-      return number === undefined ? undefined : halfBitsOf(number);
-    },
-    write: (bits: number) => floatJson(halfOfBits(bits)),
+    allocate: (length) => new Float16Array(length),
+    read: (value) => (typeof value === 'number' && Number.isFinite(Math.f16round(value)) ? value : notFinite(value)),
+    write: floatJson,
   },
   FP32: {
     expected: 'a number in the range of FP32',

@@ -85,7 +85,7 @@ export const OPTIONS = {
     defaultText: 'auto',
     help:
       'HTTP server library for the HTTP port: "uws" (uWebSockets.js), "node" (built in), or "auto", ' +
-      'which uses "uws" if it loads on this machine; with TLS, only if its version is 20.57 or later',
+      'which uses "uws" if it loads on this machine',
     parse: oneOf(HTTP_SERVERS),
     hasCommonName: true,
   },

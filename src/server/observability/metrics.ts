@@ -1,4 +1,4 @@
-import { Counter, Gauge, Registry, type Metric } from 'prom-client';
+import { Counter, Gauge, Registry, type Metric } from '@prometheus-io/client';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Log } from '../../storage/log/log.js';
@@ -31,7 +31,7 @@ export interface ObservedNode {
 }
 
 /**
- * The metrics of a node. A request only changes typed arrays, which prom-client reads at each
+ * The metrics of a node. A request only changes typed arrays, which the library reads at each
  * scrape. Other modules add metrics through the methods of this class.
  */
 export class Metrics {
@@ -241,7 +241,7 @@ export class Metrics {
 
   /**
    * Registers a metric whose samples are already summed up. The classes Histogram and Summary of
-   * prom-client only take single observations.
+   * the library only take single observations.
    */
   #finished(type: 'histogram' | 'summary', name: string, help: string, read: () => FinishedSample[]): void {
     const get = (): object => ({ name, help, type, values: read(), aggregator: 'sum' });

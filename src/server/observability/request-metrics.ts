@@ -1,6 +1,6 @@
-// Counting a request must cost a few nanoseconds, and prom-client hashes the labels of each
+// Counting a request must cost a few nanoseconds, and the library hashes the labels of each
 // observation. So each kind of request has a series of plain numbers, which a request finds without
-// a look-up, and prom-client reads them at each scrape. All protocols share this.
+// a look-up, and the library reads them at each scrape. All protocols share this.
 
 import { Durations, noCounts } from './durations.js';
 

@@ -3,7 +3,6 @@
 // changes no byte of the directories, and reports each loss and doubt as a finding. README.md describes the steps.
 import { NO_STEPS, wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
-import { groupBy } from '../../base/group-by.js';
 import { covers, type KeyRange } from '../../base/key-ranges.js';
 import { isoTime, type Revision } from '../../base/times.js';
 import { AUTH_CONFIG } from '../../database/access/auth-config.js';
@@ -69,7 +68,7 @@ export class Salvage {
     const foreign = directories.find(({ identity }) => identity.clusterId !== clusterId);
     if (foreign !== undefined) throw differentClusters(directories[0]!, foreign);
     this.#findings.push(...directories.flatMap(({ findings }) => findings));
-    const byGroup = groupBy(readReplicas(directories, this.#findings), ({ state }) => state.groupId);
+    const byGroup = Map.groupBy(readReplicas(directories, this.#findings), ({ state }) => state.groupId);
     refuseRecreatedCluster(byGroup.get(META_GROUP) ?? []);
     refuseEarlierCounts(directories, partitions);
     for (const groupId of groupIds(partitions)) {

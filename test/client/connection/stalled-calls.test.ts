@@ -100,7 +100,7 @@ test('a long outage causes few searches for another node', async () => {
     if (++searches > 0) throw new Error('no token');
     return 'token';
   };
-  const cluster = await stalledAtN1({ token: token as never });
+  const cluster = await stalledAtN1({ token });
   const before = searches;
   cluster.maps.set('n1', { leaders: [0] });
   await assert.rejects(cluster.scheduler.run(cluster.client.get('a', { deadlineMs: 120_000 })));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { groupsOf, isStillShown, levelOf, nameOf } from '../../../src/console/data/grouping.js';
 import { compareKeys } from '../../../src/console/data/key-order.js';
 
@@ -42,11 +42,11 @@ test('keys are grouped at their first separator, whichever it is', () => {
   assert.deepEqual(levelOf(page(keys, 'user:', '/'), 'user:').entries.map(nameOf), ['user:1', 'user:2/', 'user:2:']);
 });
 
-test('pages by any separator make the same level', () => {
+test('pages by any separator make the same level', async () => {
   const keys = fc.uniqueArray(fc.string({ unit: fc.constantFrom('a', 'b', '/', ':'), minLength: 1, maxLength: 6 }), {
     maxLength: 40,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(keys, fc.integer({ min: 1, max: 5 }), fc.array(fc.constantFrom('/', ':')), (all, limit, delimiters) => {
       const whole = levelOf(page(all, '', '/'), '').entries;
       const found: string[] = [];
@@ -63,8 +63,8 @@ test('pages by any separator make the same level', () => {
   );
 });
 
-test('keys are ordered by their bytes in UTF-8', () => {
-  fc.assert(
+test('keys are ordered by their bytes in UTF-8', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary' }), fc.string({ unit: 'binary' }), (a, b) => {
       assert.equal(Math.sign(compareKeys(a, b)), Buffer.compare(Buffer.from(a), Buffer.from(b)));
     }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { syntaxProblem } from '../../../src/console/json/syntax.js';
 
 const WRONG: readonly (readonly [text: string, at: number, message: string])[] = [
@@ -25,14 +25,14 @@ for (const [text, at, message] of WRONG) {
   });
 }
 
-test('a text has a problem exactly when JSON.parse refuses it, and its position is in the text', () => {
+test('a text has a problem exactly when JSON.parse refuses it, and its position is in the text', async () => {
   const broken = fc
     .tuple(fc.json(), fc.nat(), fc.constantFrom('', ',', '}', ']', '"', 'x', ':', '0'))
     .map(([text, place, character]) => {
       const at = place % (text.length + 1);
       return text.slice(0, at) + character + text.slice(at + 1);
     });
-  fc.assert(
+  await fc.assert(
     fc.property(broken, (text) => {
       let isRight = true;
       try {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compact, elements, exactText, indented, members, pointerFinder } from '../../../src/console/json/text.js';
 
 test('numbers keep every digit when a value is shown and stored again', () => {
@@ -16,8 +16,8 @@ test('a text keeps its byte order mark, and bytes that are not UTF-8 are no text
   assert.equal(exactText(latin1.buffer), null);
 });
 
-test('indented text is what JSON.stringify writes', () => {
-  fc.assert(
+test('indented text is what JSON.stringify writes', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const text = JSON.stringify(value);
       assert.equal(indented(text), JSON.stringify(JSON.parse(text), null, 2));
@@ -26,8 +26,8 @@ test('indented text is what JSON.stringify writes', () => {
   );
 });
 
-test('members and elements are found as text, whatever their strings hold', () => {
-  fc.assert(
+test('members and elements are found as text, whatever their strings hold', async () => {
+  await fc.assert(
     fc.property(fc.dictionary(fc.string(), fc.jsonValue()), fc.constantFrom(0, 2), (object, indent) => {
       const text = JSON.stringify(object, null, indent);
       const found = [...members(text)].map(([name, value]) => [name, JSON.parse(value) as unknown]);
@@ -35,7 +35,7 @@ test('members and elements are found as text, whatever their strings hold', () =
       assert.deepEqual(new Map(found as [string, unknown][]), new Map(Object.entries(parsed)));
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.jsonValue()), (array) => {
       assert.deepEqual(
         elements(JSON.stringify(array)).map((element) => JSON.parse(element) as unknown),

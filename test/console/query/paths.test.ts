@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { nextSort, parsePathList, pathListText, pathOf, pathsIn } from '../../../src/console/query/paths.js';
 import { parsePath } from '../../../src/encoding/json/filter/path.js';
 
 const TEXT = fc.string({ unit: fc.constantFrom(...'a.-$/~01[] ,"\\\n'.split(''), '\ud800'), maxLength: 4 });
 
-test('the node reads the path of any names as those names, also in a sort or an index', () => {
-  fc.assert(
+test('the node reads the path of any names as those names, also in a sort or an index', async () => {
+  await fc.assert(
     fc.property(fc.array(TEXT, { maxLength: 3 }), (names) => {
       const path = pathOf(names);
       assert.deepEqual(parsePath(path, '').steps, names);
@@ -19,8 +19,8 @@ test('the node reads the path of any names as those names, also in a sort or an 
   assert.equal(pathOf(['a.b']), '/a.b');
 });
 
-test('a list of any paths survives as a line of text', () => {
-  fc.assert(
+test('a list of any paths survives as a line of text', async () => {
+  await fc.assert(
     fc.property(fc.array(TEXT, { maxLength: 4 }), (paths) => {
       assert.deepEqual(parsePathList(pathListText(paths)), paths);
     }),

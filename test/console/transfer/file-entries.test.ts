@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fileEntries } from '../../../src/console/transfer/file-entries.js';
 import { fileText } from '../../../src/console/transfer/file-text.js';
 import { planImport, type ImportPlan } from '../../../src/console/transfer/import-plan.js';
@@ -12,11 +12,11 @@ async function pairsOf(text: AsyncGenerator<Uint8Array>): Promise<unknown[]> {
   return pairs;
 }
 
-function read(content: string | Buffer, maxBytes?: number): Promise<unknown[]> {
+function read(content: string | Buffer<ArrayBuffer>, maxBytes?: number): Promise<unknown[]> {
   return pairsOf(fileText(new Blob([content]), () => {}, maxBytes));
 }
 
-function plan(content: string | Buffer, prefix = '', isPrepended = false): Promise<ImportPlan> {
+function plan(content: string | Buffer<ArrayBuffer>, prefix = '', isPrepended = false): Promise<ImportPlan> {
   return planImport(
     new Blob([content]),
     { prefix, isPrepended },
@@ -39,7 +39,7 @@ test('each format gives the text of its values, wherever the parts of the file e
     ),
     { minLength: 1, maxLength: 12 },
   );
-  const property = fc.asyncProperty(
+  const property = fc.property(
     pairs,
     fc.integer({ min: 1, max: 40 }),
     fc.constantFrom('\n', '\r\n', '\r'),

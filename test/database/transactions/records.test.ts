@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { attemptOfRecord, kindOfRecord, recordKey } from '../../../src/database/transactions/records.js';
 
-test('the key of an intent or commit record is the text that releases write, and is read again', () => {
+test('the key of an intent or commit record is the text that releases write, and is read again', async () => {
   const prefixes = { intent: 'lock', 'commit-record': 'decision' };
   const whole = fc.oneof(fc.nat(1001), fc.maxSafeNat());
   const attempts = fc.record({ primary: fc.nat(1023), term: whole, number: whole });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('intent', 'commit-record'), fc.nat(1023), attempts, (kind, partition, attempt) => {
       const { primary, term, number } = attempt;
       const text = Buffer.from(recordKey(kind, partition, attempt).bytes).toString('latin1');

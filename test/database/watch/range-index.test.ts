@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { disjoint, type KeyRange } from '../../../src/base/key-ranges.js';
 import { coversRanges, isInRanges, RangeIndex } from '../../../src/database/watch/range-index.js';
@@ -17,8 +17,8 @@ function has(some: readonly KeyRange[], bytes: Uint8Array): boolean {
   );
 }
 
-test('the index finds each owner of a key once, and its union has the keys of all', () => {
-  fc.assert(
+test('the index finds each owner of a key once, and its union has the keys of all', async () => {
+  await fc.assert(
     fc.property(fc.array(ranges, { maxLength: 20 }), (all) => {
       const owners = all.map((own, id) => ({ id, ranges: own }));
       const index = new RangeIndex(owners);
@@ -40,8 +40,8 @@ test('the index finds each owner of a key once, and its union has the keys of al
   );
 });
 
-test('ranges cover others if they have all their keys', () => {
-  fc.assert(
+test('ranges cover others if they have all their keys', async () => {
+  await fc.assert(
     fc.property(ranges, ranges, (outer, inner) => {
       const isCovered = KEYS.every((bytes) => !has(inner, bytes) || has(outer, bytes));
       assert.equal(coversRanges(outer, inner), isCovered);

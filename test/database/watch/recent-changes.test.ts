@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RowReader } from '../../../src/replication/groups/rows.js';
 import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
 import { LATEST } from '../../../src/storage/lsm/row-key.js';
@@ -21,12 +21,12 @@ function shown({ kind, revision, partition, bytes, keyStart, keyLength }: Change
   return `${kind} ${revision} ${partition} ${Buffer.from(bytes.subarray(keyStart, keyStart + keyLength)).toString()}`;
 }
 
-test('changes come in the order of their revisions, and a list ends only behind a whole revision', () => {
+test('changes come in the order of their revisions, and a list ends only behind a whole revision', async () => {
   const changes = fc.array(
     fc.record({ partition: fc.nat(2), revision: fc.integer({ min: 1, max: 9 }), bytes: fc.nat(3000) }),
     { maxLength: 60, size: 'max' },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(changes, fc.integer({ min: 1, max: 5 }), (added, maxChanges) => {
       const recent = new RecentChanges();
       for (const partition of PARTITIONS) recent.begin(partition, 0);
@@ -62,10 +62,10 @@ test('when there are too many changes, the oldest go, and it is known from where
   assert.equal(recent.bytes, 0);
 });
 
-test('packed lists have the same changes by partition, also from slabs that were used before', () => {
+test('packed lists have the same changes by partition, also from slabs that were used before', async () => {
   const change = fc.record({ partition: fc.nat(2), ahead: fc.integer({ min: 1, max: 9 }), bytes: fc.nat(3000) });
   const batches = fc.array(fc.array(change, { maxLength: 80, size: 'max' }), { maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(batches, fc.integer({ min: 1, max: 100_000 }), (batches, roomBytes) => {
       const recent = new RecentChanges();
       for (const partition of PARTITIONS) recent.begin(partition, 0);

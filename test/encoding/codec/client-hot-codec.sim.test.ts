@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   encodeBatchFrame,
   HotRequestReader,
@@ -71,8 +71,8 @@ function hotRequest(frame: Uint8Array): { kind: string; id: number; key: Uint8Ar
   };
 }
 
-test('a Get is written as by the generated code, in the size foretold, and read back', () => {
-  fc.assert(
+test('a Get is written as by the generated code, in the size foretold, and read back', async () => {
+  await fc.assert(
     fc.property(ids, keys, (id, key) => {
       const frame = written(requestFrameBytes(id, key.length, 0), (target, offset) =>
         writeGetFrame(target, offset, id, key),
@@ -85,13 +85,13 @@ test('a Get is written as by the generated code, in the size foretold, and read 
   );
 });
 
-test('a stale Get is read in place, and one with other fields is left to the generated code', () => {
+test('a stale Get is read in place, and one with other fields is left to the generated code', async () => {
   const reader = new HotRequestReader();
   const read = (request: RequestFields): string => {
     const frame = encodeRequestFrame(request);
     return reader.read(frame, FRAME_HEADER_BYTES, frame.length);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(ids, keys, uint53, (id, key, minRevision) => {
       assert.equal(read({ id, get: { key, consistency: 1, minRevision } }), 'get');
       assert.deepEqual([reader.isStale, reader.minRevision], [true, minRevision]);
@@ -103,8 +103,8 @@ test('a stale Get is read in place, and one with other fields is left to the gen
   );
 });
 
-test('the answer to a stale Get is written as by the generated code', () => {
-  fc.assert(
+test('the answer to a stale Get is written as by the generated code', async () => {
+  await fc.assert(
     fc.property(ids, values, uint53, fc.integer({ min: 0, max: 0xffff_ffff }), (id, value, revision, stalenessMs) => {
       const found = written(maxGetAnswerFrameBytes(value.length, 3), (target, offset) =>
         writeGetAnswerFrame(target, offset, id, value, 0, value.length, revision, 9, 'a/b', stalenessMs),
@@ -119,8 +119,8 @@ test('the answer to a stale Get is written as by the generated code', () => {
   );
 });
 
-test('a Put is written as by the generated code, in the size foretold, and read back', () => {
-  fc.assert(
+test('a Put is written as by the generated code, in the size foretold, and read back', async () => {
+  await fc.assert(
     fc.property(ids, keys, values, (id, key, value) => {
       const size = requestFrameBytes(id, key.length, value.length);
       const frame = written(size, (target, offset) => writePutFrame(target, offset, id, key, value));
@@ -131,7 +131,7 @@ test('a Put is written as by the generated code, in the size foretold, and read 
   );
 });
 
-test('a Put with a session is written as by the generated code, in the size foretold, and read back', () => {
+test('a Put with a session is written as by the generated code, in the size foretold, and read back', async () => {
   const sessions = fc.record({
     client: fc.uint8Array({ minLength: 16, maxLength: 16 }),
     slot: fc.oneof(fc.constant(0), fc.nat(0xffff)),
@@ -139,7 +139,7 @@ test('a Put with a session is written as by the generated code, in the size fore
     repeated: fc.boolean(),
   });
   const reader = new HotRequestReader();
-  fc.assert(
+  await fc.assert(
     fc.property(ids, keys, values, sessions, (id, key, value, session) => {
       const size = requestFrameBytes(id, key.length, value.length, session);
       const frame = written(size, (target, offset) => writePutFrame(target, offset, id, key, value, session));
@@ -155,10 +155,10 @@ test('a Put with a session is written as by the generated code, in the size fore
   );
 });
 
-test('the ttl of a Put is read in place, and does not reach the next Put', () => {
+test('the ttl of a Put is read in place, and does not reach the next Put', async () => {
   const reader = new HotRequestReader();
   const sessions = fc.constantFrom(null, { client: new Uint8Array(16), slot: 3, sequence: 9 });
-  fc.assert(
+  await fc.assert(
     fc.property(ids, keys, values, fc.double(), sessions, (id, key, value, ttlSeconds, session) => {
       for (const fractionalTtlSeconds of [ttlSeconds, 0]) {
         const frame = encodeRequestFrame({ id, session, put: { key, value, fractionalTtlSeconds } });
@@ -172,10 +172,10 @@ test('the ttl of a Put is read in place, and does not reach the next Put', () =>
   );
 });
 
-test('a Batch of plain Puts is written as by the generated code', () => {
+test('a Batch of plain Puts is written as by the generated code', async () => {
   const session = { client: new Uint8Array(16).fill(7), slot: 3, sequence: 9, repeated: true };
   const puts = fc.array(fc.record({ key: keys, value: values }), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(ids, puts, fc.constantFrom(null, session), (id, all, name) => {
       const spans = all.map(({ key, value }) => {
         const bytes = Buffer.concat([Buffer.of(1), key, value, Buffer.of(1)]);
@@ -189,8 +189,8 @@ test('a Batch of plain Puts is written as by the generated code', () => {
   );
 });
 
-test('the answer to a Get is written as by the generated code', () => {
-  fc.assert(
+test('the answer to a Get is written as by the generated code', async () => {
+  await fc.assert(
     fc.property(
       ids,
       fc.oneof(fc.constant(new Uint8Array(0)), values),
@@ -208,8 +208,8 @@ test('the answer to a Get is written as by the generated code', () => {
   );
 });
 
-test('the answers "absent" and to a Put, and progress, are written as by the generated code', () => {
-  fc.assert(
+test('the answers "absent" and to a Put, and progress, are written as by the generated code', async () => {
+  await fc.assert(
     fc.property(ids, uint53, (id, revision) => {
       const absent = written(MAX_PUT_ANSWER_FRAME_BYTES, (target, offset) =>
         writeAbsentAnswerFrame(target, offset, id),
@@ -227,7 +227,7 @@ test('the answers "absent" and to a Put, and progress, are written as by the gen
   );
 });
 
-test('a page of a range is written as by the generated code', () => {
+test('a page of a range is written as by the generated code', async () => {
   const item = fc.record({
     key: keys,
     value: fc.oneof(fc.constant(new Uint8Array(0)), values),
@@ -237,7 +237,7 @@ test('a page of a range is written as by the generated code', () => {
     count: fc.constantFrom(0, 1, 200, 70_000),
   });
   const stalenesses = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 0xffff_ffff }));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.tuple(ids, fc.array(item, { maxLength: 4 }), uint53, fc.boolean(), stalenesses),
       ([id, items, revision, done, stalenessMs]) => {
@@ -261,9 +261,9 @@ test('a page of a range is written as by the generated code', () => {
   );
 });
 
-test('the page of a mirror has the bytes of the generated code', () => {
+test('the page of a mirror has the bytes of the generated code', async () => {
   const rows = fc.oneof(values, fc.constant(new Uint8Array(0)));
-  fc.assert(
+  await fc.assert(
     fc.property(ids, fc.nat(2), rows, uint53, (id, kind, rows, revision) => {
       const frame = written(maxMirrorPageFrameBytes(rows.length), (target, offset) =>
         writeMirrorPageFrame(target, offset, id, kind, rows, revision),
@@ -273,8 +273,8 @@ test('the page of a mirror has the bytes of the generated code', () => {
   );
 });
 
-test('whatever the hot reader accepts as an answer is what the generated code reads', () => {
-  fc.assert(
+test('whatever the hot reader accepts as an answer is what the generated code reads', async () => {
+  await fc.assert(
     fc.property(ids, values, uint53, uint53, contentTypes, (id, value, revision, expiresAtMs, contentType) => {
       const answers: ResponseFields[] = [
         { id, get: { value, revision, expiresAtMs, contentType } },
@@ -305,8 +305,8 @@ function checkResponse(frame: Uint8Array): void {
   assert.deepEqual([slow.get!.contentType, slow.get!.expiresAtMs], ['', 0]);
 }
 
-test('whatever the hot reader accepts as a request is what the generated code reads, also from damaged bytes', () => {
-  fc.assert(
+test('whatever the hot reader accepts as a request is what the generated code reads, also from damaged bytes', async () => {
+  await fc.assert(
     fc.property(
       ids,
       keys,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import {
   wire,
@@ -71,8 +71,8 @@ test('a request of more than 100,000 fields is a protocol error, the largest bat
   assert.throws(() => decodeRequest(bomb, FRAME_HEADER_BYTES, bomb.length), isProtocolError);
 });
 
-test('any bytes are a message or a protocol error', () => {
-  fc.assert(
+test('any bytes are a message or a protocol error', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       for (const decode of [decodeRequest, decodeResponse]) {
         try {

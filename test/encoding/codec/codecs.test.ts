@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CorruptionError } from '../../../src/base/errors.js';
 import { crc32c } from '../../../src/encoding/codec/crc32c.js';
 import { lz4Compress, lz4Decompress } from '../../../src/encoding/codec/lz4.js';
@@ -13,8 +13,8 @@ test('CRC32C gives the check values of RFC 3720', () => {
   assert.equal(crc32c(new Uint8Array(0)), 0);
 });
 
-test('CRC32C of a whole is that of its parts in turn, short or long, also on shared memory', () => {
-  fc.assert(
+test('CRC32C of a whole is that of its parts in turn, short or long, also on shared memory', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 600 }), fc.nat(600), (bytes, at) => {
       const shared = new Uint8Array(new SharedArrayBuffer(bytes.length + 3)).subarray(3);
       shared.set(bytes);
@@ -25,8 +25,8 @@ test('CRC32C of a whole is that of its parts in turn, short or long, also on sha
   );
 });
 
-test('LZ4 gives back what was compressed, also from shared memory', () => {
-  fc.assert(
+test('LZ4 gives back what was compressed, also from shared memory', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 400 }), fc.nat(2000), (noise, zeros) => {
       const bytes = new Uint8Array(new SharedArrayBuffer(noise.length + zeros));
       bytes.set(noise, zeros);
@@ -44,8 +44,8 @@ test('LZ4 refuses a cut block', () => {
   }
 });
 
-test('varints of every size come back and are as long as announced', () => {
-  fc.assert(
+test('varints of every size come back and are as long as announced', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.oneof(fc.maxSafeNat(), fc.nat(300), fc.nat(0xffff_ffff))), (values) => {
       const bytes = new Uint8Array(values.length * 8);
       let at = 0;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { FRAME_HEADER_BYTES, FrameSplitter, writeFrameHeader } from '../../../src/encoding/codec/frame.js';
 
@@ -40,8 +40,8 @@ test('frames are found whole at every split point', () => {
   }
 });
 
-test('frames are found whole in any chunks', () => {
-  fc.assert(
+test('frames are found whole in any chunks', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 10_000 }), { maxLength: 8 }),
       fc.array(fc.integer({ min: 1, max: 9000 }), { minLength: 1, maxLength: 12 }),

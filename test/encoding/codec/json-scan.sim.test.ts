@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { JsonScanner, jsonProblem, MAX_JSON_DEPTH, validateJson } from '../../../src/encoding/codec/json-scan.js';
 
@@ -34,8 +34,8 @@ function agreesWithParse(text: string): void {
   assert.equal(problem(text) === null, expected, JSON.stringify(text));
 }
 
-test('every JSON value is accepted, with any white space', () => {
-  fc.assert(
+test('every JSON value is accepted, with any white space', async () => {
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 6 }), fc.constantFrom('', ' ', '\n', '\t\r\n '), (text, space) => {
       assert.equal(problem(`${space}${text}${space}`), null);
       assert.equal(problem(JSON.stringify(JSON.parse(text), null, 2)), null);
@@ -44,7 +44,7 @@ test('every JSON value is accepted, with any white space', () => {
   );
 });
 
-test('text made of pieces of JSON is accepted exactly when JSON.parse accepts it', () => {
+test('text made of pieces of JSON is accepted exactly when JSON.parse accepts it', async () => {
   const piece = fc.constantFrom(
     '{',
     '}',
@@ -86,14 +86,14 @@ test('text made of pieces of JSON is accepted exactly when JSON.parse accepts it
     '\\/',
     "'",
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => agreesWithParse(pieces.join(''))),
     { numRuns: RUNS * 10 },
   );
 });
 
-test('JSON with one character changed, dropped or doubled is accepted exactly when JSON.parse accepts it', () => {
-  fc.assert(
+test('JSON with one character changed, dropped or doubled is accepted exactly when JSON.parse accepts it', async () => {
+  await fc.assert(
     fc.property(
       fc.json({ maxDepth: 4 }),
       fc.nat(),
@@ -108,10 +108,10 @@ test('JSON with one character changed, dropped or doubled is accepted exactly wh
   );
 });
 
-test('random bytes are accepted exactly when they are UTF-8 and JSON.parse accepts them', () => {
+test('random bytes are accepted exactly when they are UTF-8 and JSON.parse accepts them', async () => {
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
   const bytes = fc.array(fc.oneof(fc.constantFrom(0x22, 0x5b, 0x5d, 0x30, 0x2c), fc.nat(255)), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.boolean(), (inner, quoted) => {
       const all = Uint8Array.from(quoted ? [0x22, ...inner, 0x22] : inner);
       let expected = false;
@@ -221,8 +221,8 @@ test('offsets count from the start of the text, not of the buffer', () => {
   assert.equal(jsonProblem(bytes, 5, 1), null);
 });
 
-test('members are walked with their names and the spans of their values', () => {
-  fc.assert(
+test('members are walked with their names and the spans of their values', async () => {
+  await fc.assert(
     fc.property(fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 2 })), fc.constantFrom(0, 1), (object, indent) => {
       const text = `  ${JSON.stringify(object, null, indent)} `;
       const bytes = new TextEncoder().encode(text);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   LZ4_BACK_MARGIN_BYTES,
   lz4Compress,
@@ -21,15 +21,15 @@ const texts = fc
   .array(fc.tuple(pattern, fc.integer({ min: 1, max: 700 })), { minLength: 1, maxLength: 8 })
   .map((runs) => new Uint8Array(Buffer.concat(runs.map(([bytes, length]) => Buffer.alloc(length, bytes)))));
 
-test('the decoder restores what the native library has compressed', () => {
+test('the decoder restores what the native library has compressed', async () => {
   const restores = (text: Uint8Array): void => assert.deepEqual(decoder.decompress(lz4Compress(text)), text);
-  fc.assert(fc.property(texts, restores), { numRuns: 300 });
+  await fc.assert(fc.property(texts, restores), { numRuns: 300 });
   restores(new Uint8Array(MAX_BYTES).fill(7));
   assert.equal(decoder.decompress(lz4Compress(new Uint8Array(MAX_BYTES + 1))), null);
 });
 
-test('the decoder rejects damaged input, or agrees with the native library', () => {
-  fc.assert(
+test('the decoder rejects damaged input, or agrees with the native library', async () => {
+  await fc.assert(
     fc.property(texts, fc.nat(), fc.nat(255), (text, position, byte) => {
       const input = lz4Compress(text);
       assert.equal(decoder.decompress(input.subarray(0, position % input.length)), null);
@@ -41,9 +41,9 @@ test('the decoder rejects damaged input, or agrees with the native library', () 
   );
 });
 
-test('the native library decompresses between margins of any size, and the input is unchanged afterwards', () => {
+test('the native library decompresses between margins of any size, and the input is unchanged afterwards', async () => {
   const margins = fc.oneof(fc.nat(5000), fc.constantFrom(19, 20, 21, 274, 275, 276));
-  fc.assert(
+  await fc.assert(
     fc.property(texts, margins, (text, frontBytes) => {
       const bytes = Buffer.concat([Buffer.alloc(32, 7), lz4Compress(text), Buffer.alloc(8, 7)]);
       const before = Buffer.from(bytes);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { writeUint32 } from '../../../src/base/bytes.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { PEER_HEADER_BYTES, PeerFrameSplitter, encodePeerFrame } from '../../../src/encoding/codec/peer-frame.js';
@@ -23,9 +23,9 @@ function codeOf(run: () => unknown): string | undefined {
   }
 }
 
-test('frames come back whole and in order, however the stream is cut', () => {
+test('frames come back whole and in order, however the stream is cut', async () => {
   const chunks = fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 8 }), chunks, (sent, cuts) => {
       const stream = Buffer.concat(sent.map(encodePeerFrame));
       const splitter = new PeerFrameSplitter(MAX_BODY_BYTES);

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { PEER_HEADER_BYTES } from '../../../src/encoding/codec/peer-frame.js';
 import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
 import { decodeTimestampRequest, encodeTimestampRequest } from '../../../src/encoding/codec/timestamp-protocol.js';
 import { decodePeerFrame, encodePeerFields, MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
 
-test('integers up to 2^53 - 1 come back as numbers, from varints and fixed fields', () => {
-  fc.assert(
+test('integers up to 2^53 - 1 come back as numbers, from varints and fixed fields', async () => {
+  await fc.assert(
     fc.property(fc.maxSafeInteger().map(Math.abs), (value) => {
       const clock = Math.min(value, MAX_PEER_REVISION);
       const frame = encodePeerFields({ messages: [{ type: 9, group: value, clock }], ping: { id: value } });
@@ -50,8 +50,8 @@ test('Rule revisions-only-rise: a revision or clock near the last one is refused
   assert.throws(() => asked(tooLate), { code: 'protocol_error' });
 });
 
-test('any bytes are read or refused with protocol_error', () => {
-  fc.assert(
+test('any bytes are read or refused with protocol_error', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {
         decodePeerFrame(bytes, 0, bytes.length);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 // The slow and obvious way to patch: values as plain data, copied as a whole. An object is a Map,
 // which keeps the order of its members and has no trouble with "__proto__".

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
 import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
@@ -29,8 +29,8 @@ function withoutSpace(text: Uint8Array): string {
   return Buffer.from(text).toString().replaceAll(/\s/g, '');
 }
 
-test('a merge patch does what the pseudocode of RFC 7396 does, and keeps the order', () => {
-  fc.assert(
+test('a merge patch does what the pseudocode of RFC 7396 does, and keeps the order', async () => {
+  await fc.assert(
     fc.property(fc.option(someModel), someModel, someSpace, someSpace, (target, patch, space, patchSpace) => {
       // The empty list is a JSON patch, which is refused as a merge patch.
       fc.pre(textOf(patch) !== '[]');
@@ -68,10 +68,10 @@ function textOfOperation(operation: ModelOperation, space: string): string {
   return textOf(new Map(Object.entries(operation)), space);
 }
 
-test('a JSON patch does what its operations do to plain data one by one, and fails where they fail', () => {
+test('a JSON patch does what its operations do to plain data one by one, and fails where they fail', async () => {
   let failed = 0;
   let passed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       someModel,
       fc.array(someStep, { maxLength: 8 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromRelaxedJson } from '../../../src/encoding/text/relaxed-json.js';
 
 test('names get quotes, and numbers keep every digit', () => {
@@ -14,8 +14,8 @@ test('names get quotes, and numbers keep every digit', () => {
   }
 });
 
-test('valid JSON stays unchanged', () => {
-  fc.assert(fc.property(fc.json(), (json) => fromRelaxedJson(json).json === json));
+test('valid JSON stays unchanged', async () => {
+  await fc.assert(fc.property(fc.json(), (json) => fromRelaxedJson(json).json === json));
 });
 
 test('a mistake does not become valid JSON', () => {

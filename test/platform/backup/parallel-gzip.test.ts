@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import test from 'node:test';
-import zlib, { inflateRawSync } from 'node:zlib';
+import { inflateRawSync } from 'node:zlib';
 import { GzipCompressor } from '../../../src/platform/backup/compressor.js';
 import { gzipInParallel, gzipThreads } from '../../../src/platform/backup/parallel-gzip.js';
 
@@ -23,12 +23,6 @@ test('a large file that shrinks keeps no large buffer', async () => {
   const packed = await compressor.gzip(bytes);
   assert.ok(packed.buffer.byteLength < MIB);
   assert.ok(bytes.equals(await compressor.gunzip(packed)));
-});
-
-test('a large file needs no zlib.crc32, which Node.js 21 and 22.1 lack', async (t) => {
-  t.mock.method(zlib, 'crc32', () => assert.fail('zlib.crc32 is not a function'));
-  const bytes = randomBytes(3 * MIB);
-  assert.ok(bytes.equals(await new GzipCompressor().gunzip(await gzipInParallel(bytes))));
 });
 
 test('the threads that compress leave a core of a CPU quota to the main thread, and need memory', () => {

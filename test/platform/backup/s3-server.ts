@@ -47,7 +47,7 @@ export function always(credentials: S3Credentials): CredentialSource {
 
 /**
  * An S3-compatible store in memory that is as strict as Amazon's about what Cairn sends, and fails on demand. The
- * package s3rver checks no signatures of version 4 and no conditions, and can't page on Node.js 20.
+ * package s3rver checks no signatures of version 4 and no conditions.
  */
 export class S3Server {
   readonly objects = new Map<string, S3Object>();

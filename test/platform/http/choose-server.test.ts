@@ -15,29 +15,24 @@ function installed(t: TestContext, name: string, version: string, code = ''): st
   return folder;
 }
 
-test('auto takes uWebSockets.js unless none runs, or an old one would have to speak TLS', (t) => {
+test('auto takes uWebSockets.js unless no build runs', (t) => {
   const none = (): UwsSearch => ({ library: null, passedOver: '' });
-  const [old, current] = ['20.30.0', '20.67.0'].map(
-    (version) => () => findUws([installed(t, 'uWebSockets.js', version)]),
-  );
-  for (const [wanted, hasTls, find, expected, hasCaveat] of [
-    ['auto', false, none, /^node:net .*: no build of uWebSockets\.js runs with Node\.js \d+/, false],
-    ['auto', false, old, /^uWebSockets\.js 20\.30\.0: it is the default/, true],
-    ['auto', true, old, /^node:net .*: only uWebSockets\.js 20\.30\.0 runs here, which is too old for TLS/, false],
-    ['auto', true, current, /^uWebSockets\.js 20\.67\.0: /, false],
-    ['uws', true, old, /^uWebSockets\.js 20\.30\.0: --http-server uws/, true],
-    ['node', false, current, /^node:net .*: --http-server node/, false],
+  const current = (): UwsSearch => findUws([installed(t, 'uWebSockets.js', '20.67.0')]);
+  for (const [wanted, find, expected] of [
+    ['auto', none, /^node:net .*: no build of uWebSockets\.js runs with Node\.js \d+/],
+    ['auto', current, /^uWebSockets\.js 20\.67\.0: it is the default/],
+    ['uws', current, /^uWebSockets\.js 20\.67\.0: --http-server uws/],
+    ['node', current, /^node:net .*: --http-server node/],
   ] as const) {
-    const { description, reason, caveat } = chooseServer(wanted, hasTls, find);
+    const { description, reason } = chooseServer(wanted, find);
     assert.match(`${description}: ${reason}`, expected);
-    assert.match(caveat, hasCaveat ? /HTTP\/1\.0.*use --http-server node$/ : /^$/);
   }
-  assert.throws(() => chooseServer('uws', false, none), { code: 'configuration', message: /Use --http-server auto/ });
+  assert.throws(() => chooseServer('uws', none), { code: 'configuration', message: /Use --http-server auto/ });
 });
 
 test("the makers' release goes before a copy of the same name that is nearer", (t) => {
   const folders = [installed(t, '@other/uwebsockets.js', '20.99.0'), installed(t, 'uWebSockets.js', '20.66.0')];
-  const { description, reason } = chooseServer('auto', false, () => findUws(folders));
+  const { description, reason } = chooseServer('auto', () => findUws(folders));
   assert.equal(description, 'uWebSockets.js 20.66.0');
   assert.match(reason, /the official release/);
 });
@@ -47,11 +42,11 @@ test("a release of the makers that can't be used is passed over, with the cause"
     [installed(t, 'uWebSockets.js', '20.66.0', 'throw new Error("no binary\\nmore")'), /is not used: no binary$/],
     [
       installed(t, 'uWebSockets.js', '20.4.0'),
-      /is not used: .* not supported: expected 20\.30 or a later 20\.x, found 20\.4\.0$/,
+      /is not used: .* not supported: expected 20\.57 or a later 20\.x, found 20\.4\.0$/,
     ],
   ] as const) {
-    const { description, reason } = chooseServer('auto', false, () => findUws([folder]));
-    assert.equal(description, chooseServer('auto', false, () => findUws([])).description);
+    const { description, reason } = chooseServer('auto', () => findUws([folder]));
+    assert.equal(description, chooseServer('auto', () => findUws([])).description);
     assert.match(reason, cause);
   }
 });

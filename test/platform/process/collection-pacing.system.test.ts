@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { constants, PerformanceObserver, type NodeGCPerformanceDetail, type PerformanceEntry } from 'node:perf_hooks';
+import { constants, PerformanceObserver, type PerformanceEntry } from 'node:perf_hooks';
 import { test } from 'node:test';
 import { setTimeout as after } from 'node:timers/promises';
 import { cachedDataVersionTag, setFlagsFromString } from 'node:v8';
@@ -14,7 +14,7 @@ import { garbageCollector } from '../../../src/platform/process/garbage-collecto
 const MIB = 1 << 20;
 
 function isForcedMinorCollection(entry: PerformanceEntry): boolean {
-  const { detail } = entry as PerformanceEntry & { detail: NodeGCPerformanceDetail };
+  const { detail } = entry as PerformanceEntry & { detail: { kind: number; flags: number } };
   return !isFullCollection(entry) && (detail.flags & constants.NODE_PERFORMANCE_GC_FLAGS_FORCED) !== 0;
 }
 

@@ -2,15 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
-import { CAN_KEEP_FIELDS_FAST } from '../../../src/platform/process/fast-fields.js';
 import { garbageCollector } from '../../../src/platform/process/garbage-collector.js';
 import { MergingCursor } from '../../../src/storage/lsm/cursors/merging-cursor.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
 import { startInProcess } from '../../integration/node-in-process.js';
 
-const skip = !CAN_KEEP_FIELDS_FAST && 'this Node.js lacks the flag';
-
-test('in a node, a cursor keeps fast fields although collections free all earlier cursors', { skip }, async (t) => {
+test('in a node, a cursor keeps fast fields although collections free all earlier cursors', async (t) => {
   await (await startInProcess(temporaryDirectory(t), [])).stop();
   setFlagsFromString('--allow-natives-syntax');
   const isFast = runInThisContext('(object) => %HasFastProperties(object)') as (object: object) => boolean;

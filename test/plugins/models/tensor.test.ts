@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { elementsOf, tensorOf, type Datatype } from '../../../src/plugins/models/tensor.js';
 
 const through = (datatype: Datatype, elements: readonly unknown[]): unknown[] =>
   elementsOf(tensorOf(datatype, [elements.length], elements, 'x'));
 
-test('an FP32 is written with few digits, and reads back as the same FP32', () => {
+test('an FP32 is written with few digits, and reads back as the same FP32', async () => {
   assert.deepEqual(through('FP32', [0.83, 0, 1e-30, 3e38, 16_777_216]), [0.83, 0, 1e-30, 3e38, 16_777_216]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.float(), (float) => {
       const [written] = elementsOf({ datatype: 'FP32', shape: [1], data: Float32Array.of(float) });
       return float === 0 ? written === 0 : Object.is(Math.fround(Number(written)), float);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { xxHash32 } from '../../../src/base/hash.js';
 import { NO_DATA, type Entry } from '../../../src/replication/raft/entry.js';
@@ -53,14 +53,14 @@ function hashOf(key: string): number {
   return xxHash32(bytes, 0, bytes.length);
 }
 
-test('Rule evaluate-and-append-at-once: the newest unapplied write of a key is found, whatever was looked for before', () => {
+test('Rule evaluate-and-append-at-once: the newest unapplied write of a key is found, whatever was looked for before', async () => {
   const key = fc.constantFrom('a', 'b', 'c', 'dd');
   const step = fc.oneof(
     fc.record({ kind: fc.constant('append' as const), keys: fc.uniqueArray(key) }),
     fc.record({ kind: fc.constant('apply' as const) }),
     fc.record({ kind: fc.constant('find' as const), key }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const writer = new Writer();
       const unapplied: { number: number; keys: readonly string[] }[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
@@ -17,8 +17,8 @@ function clockAt(wall: { ms: number; runMs?: number }): Clock {
 
 const START_MS = REVISION_EPOCH_MS + 60_000_000;
 
-test('Rule revisions-only-rise: revisions ascend and keep their residue whatever the wall clock does', () => {
-  fc.assert(
+test('Rule revisions-only-rise: revisions ascend and keep their residue whatever the wall clock does', async () => {
+  await fc.assert(
     fc.property(
       fc.nat({ max: 63 }),
       fc.array(fc.record({ jumpMs: fc.integer({ min: -90_000, max: 90_000 }), raise: fc.boolean() })),
@@ -82,13 +82,13 @@ test('Rule revisions-only-rise: time that is ahead does not lose to rounding, ho
   assert.equal(clock.now(), before + (10 * REVISIONS_PER_MS * 15) / 16);
 });
 
-test('Rule revisions-only-rise: time never goes back and no revision is given twice, over jumps, pauses, crashes and clean ends', () => {
+test('Rule revisions-only-rise: time never goes back and no revision is given twice, over jumps, pauses, crashes and clean ends', async () => {
   const step = fc.record({
     jumpMs: fc.oneof(fc.constant(0), fc.integer({ min: -90_000_000, max: 90_000 })),
     passMs: fc.double({ min: 0, max: 5000, noNaN: true }),
     what: fc.constantFrom('write', 'write', 'read', 'rely', 'crash', 'end'),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const wall = { ms: START_MS, runMs: 0 };
       let clock = new RevisionClock(clockAt(wall), 0);
@@ -209,9 +209,9 @@ test('what was promised is what was relied on or given, not what the wall clock 
   assert.equal(clock.promised, 300);
 });
 
-test('the next revision is the first one with its residue, for any partition count up to the end of time', () => {
+test('the next revision is the first one with its residue, for any partition count up to the end of time', async () => {
   const lasts = fc.oneof(fc.nat(), fc.integer({ min: 2 ** 52, max: MAX_REVISION - 10_000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(lasts, fc.integer({ min: 1, max: 4096 }), fc.nat(), (last, count, any) => {
       const revision = new RevisionClock(clockAt({ ms: 0 }), 0).next(last, any % count, count);
       assert.equal(revision % count, any % count);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CorruptionError } from '../../../src/base/errors.js';
 import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
 import { MANY_KEYS, RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
@@ -47,8 +47,8 @@ function read(payload: Uint8Array): Row[] {
   return rows;
 }
 
-test('rows are read back as they were written, and entries that follow share no bytes', () => {
-  fc.assert(
+test('rows are read back as they were written, and entries that follow share no bytes', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.array(row, { minLength: 1, maxLength: 12 }), { maxLength: 20 }), (entries) => {
       const slabs = new PayloadSlabs(256);
       const payloads = entries.map((rows) => written(slabs, rows));

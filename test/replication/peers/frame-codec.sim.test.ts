@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../src/base/errors.js';
 import { PEER_HEADER_BYTES, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.js';
 import { TAG, decodePeerFrame, encodePeerFields, peerWire } from '../../../src/encoding/codec/peer-protocol.js';
@@ -138,8 +138,8 @@ function plain(value: unknown): unknown {
   );
 }
 
-test('what is written by hand and what the generated code writes are read alike, by hand and by the generated code', () => {
-  fc.assert(
+test('what is written by hand and what the generated code writes are read alike, by hand and by the generated code', async () => {
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 12 }), (messages) => {
       const single = messages.filter(isSingle);
       const fields = single.map(fieldsOf);
@@ -153,8 +153,8 @@ test('what is written by hand and what the generated code writes are read alike,
   );
 });
 
-test('packed heartbeats are what proto/peer.proto says, as the generated code reads them', () => {
-  fc.assert(
+test('packed heartbeats are what proto/peer.proto says, as the generated code reads them', async () => {
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 30 }), (messages) => {
       const heartbeats = messages.filter(isHeartbeat);
       const body = bodyOf(heartbeats);
@@ -252,8 +252,8 @@ test('fields, message types and frame items of a later version are skipped, with
   assert.equal(reader.unknownMessages, 1);
 });
 
-test('any bytes are read or refused with protocol_error, never anything else', () => {
-  fc.assert(
+test('any bytes are read or refused with protocol_error, never anything else', async () => {
+  await fc.assert(
     fc.property(
       fc.array(anyMessage, { minLength: 1, maxLength: 3 }),
       fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }),
@@ -274,14 +274,14 @@ test('any bytes are read or refused with protocol_error, never anything else', (
   );
 });
 
-test('whatever is read from damaged bytes holds only integers below 2^53', () => {
+test('whatever is read from damaged bytes holds only integers below 2^53', async () => {
   const check = (value: unknown): void => {
     if (typeof value === 'number') assert.ok(Number.isSafeInteger(value) && value >= 0, String(value));
     else if (typeof value === 'object' && value !== null && !(value instanceof Uint8Array)) {
       Object.values(value).forEach(check);
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(anyMessage, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 6 }), (message, changes) => {
       const body = bodyOf([message]);
       for (const [place, byte] of changes) body[place % body.length] = byte;
@@ -320,9 +320,9 @@ test('a snapshot whose configuration makes no sense is refused', () => {
   assert.throws(() => read(without.subarray(PEER_HEADER_BYTES)), { code: 'protocol_error' });
 });
 
-test('packed appends keep their order among other messages, and their replies follow at the end', () => {
+test('packed appends keep their order among other messages, and their replies follow at the end', async () => {
   const rankOf = ({ type }: Message): number => ['append_reply', 'heartbeat', 'heartbeat_reply'].indexOf(type);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 40, size: 'max' }), (messages) => {
       const expected = [...messages].sort((a, b) => rankOf(a) - rankOf(b));
       assert.deepEqual(read(bodyOf(messages)).messages, expected);

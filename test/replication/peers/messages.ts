@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
 import { Configuration, type Member } from '../../../src/replication/raft/configuration.js';
 import type { Entry } from '../../../src/replication/raft/entry.js';

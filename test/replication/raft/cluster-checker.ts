@@ -121,7 +121,9 @@ export class ClusterChecker {
     if (now - heard.get(0)! <= 2 * electionTicks) return;
     const { voters, outgoingVoters } = raft.configuration;
     for (const half of [voters, outgoingVoters]) {
-      const near = half.filter((member) => member === id || now - (heard.get(member) ?? 0) <= 2 * electionTicks);
+      const near: readonly number[] = half.filter(
+        (member) => member === id || now - (heard.get(member) ?? 0) <= 2 * electionTicks,
+      );
       assert.ok(half.length === 0 || near.length * 2 > half.length, `leader ${id} hears from a quorum`);
     }
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CorruptionError } from '../../../src/base/errors.js';
 import { decodeConfiguration, encodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
 import {
@@ -53,8 +53,8 @@ function quorums({ voters, outgoingVoters, joint }: Configuration): Set<number>[
   return incoming.flatMap((ids) => majorities(outgoingVoters).map((others) => new Set([...ids, ...others])));
 }
 
-test('Rule joint-consensus: every quorum meets every quorum of the configuration before it', () => {
-  fc.assert(
+test('Rule joint-consensus: every quorum meets every quorum of the configuration before it', async () => {
+  await fc.assert(
     fc.property(anyWalk, (steps) => {
       for (let i = 1; i < steps.length; i++) {
         for (const a of quorums(steps[i - 1]!)) {
@@ -66,8 +66,8 @@ test('Rule joint-consensus: every quorum meets every quorum of the configuration
   );
 });
 
-test('Rule new-directory-new-member: new members begin as learners, and no id comes twice', () => {
-  fc.assert(
+test('Rule new-directory-new-member: new members begin as learners, and no id comes twice', async () => {
+  await fc.assert(
     fc.property(anyWalk, (steps) => {
       for (let i = 1; i < steps.length; i++) {
         for (const { id, incoming } of steps[i]!.members) if (!steps[i - 1]!.has(id)) assert.equal(incoming, 'learner');
@@ -83,8 +83,8 @@ test('Rule new-directory-new-member: new members begin as learners, and no id co
   );
 });
 
-test('a configuration always has a voter, and a node stands in it once', () => {
-  fc.assert(
+test('a configuration always has a voter, and a node stands in it once', async () => {
+  await fc.assert(
     fc.property(anyWalk, (steps) => {
       for (const { voters, members } of steps) {
         assert.ok(voters.length > 0);
@@ -101,8 +101,8 @@ test('nothing changes while the configuration is joint', () => {
   assert.equal(changedConfiguration(joint, { remove: [2] }, 9), null);
 });
 
-test('a configuration is read as it was written', () => {
-  fc.assert(
+test('a configuration is read as it was written', async () => {
+  await fc.assert(
     fc.property(anyWalk, (steps) => {
       for (const step of steps) assert.deepEqual(decodeConfiguration(encodeConfiguration(step)), step);
     }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { entryBytes, type Entry, type EntryKind } from '../../../src/replication/raft/entry.js';
 import { PackedEntries } from '../../../src/replication/raft/packed-entries.js';
 
@@ -11,9 +11,9 @@ const PUSH = fc.record({
   kind: fc.constantFrom<EntryKind>('normal', 'noop', 'config'),
 });
 
-test('packed entries come back as they were, whichever of them share a buffer', () => {
+test('packed entries come back as they were, whichever of them share a buffer', async () => {
   const steps = fc.array(fc.oneof(PUSH, PUSH, fc.constant('shift' as const)), { size: 'medium' });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const packed = new PackedEntries();
       const expected: Entry[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Configuration, type Member } from '../../../src/replication/raft/configuration.js';
 import { isQuorum, quorumValue, voteResult } from '../../../src/replication/raft/quorum.js';
 
@@ -44,8 +44,8 @@ function quorumHolds({ voters, outgoingVoters, joint }: Configuration, holds: (i
   return moreThanHalf(voters, holds) && (!joint || moreThanHalf(outgoingVoters, holds));
 }
 
-test('Rule joint-consensus: the quorum value is the highest that a majority of each half has reached', () => {
-  fc.assert(
+test('Rule joint-consensus: the quorum value is the highest that a majority of each half has reached', async () => {
+  await fc.assert(
     fc.property(anyConfiguration, ({ configuration, values }) => {
       let expected = 0;
       for (let value = 1; value <= 6; value++) {
@@ -59,8 +59,8 @@ test('Rule joint-consensus: the quorum value is the highest that a majority of e
   );
 });
 
-test('Rule joint-consensus: an election is won by a majority of each half, and lost when none can be had any more', () => {
-  fc.assert(
+test('Rule joint-consensus: an election is won by a majority of each half, and lost when none can be had any more', async () => {
+  await fc.assert(
     fc.property(anyConfiguration, ({ configuration, votes }) => {
       const won = quorumHolds(configuration, (id) => votes.get(id) === true);
       const possible = quorumHolds(configuration, (id) => votes.get(id) !== false);
@@ -72,8 +72,8 @@ test('Rule joint-consensus: an election is won by a majority of each half, and l
   );
 });
 
-test('Rule new-directory-new-member: learners and those who leave change no quorum', () => {
-  fc.assert(
+test('Rule new-directory-new-member: learners and those who leave change no quorum', async () => {
+  await fc.assert(
     fc.property(anyConfiguration, ({ configuration, values }) => {
       const count = quorumValue(configuration, (id) => (configuration.isVoter(id) ? values.get(id)! : 0));
       const more = quorumValue(configuration, (id) => (configuration.isVoter(id) ? values.get(id)! : 6));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { entryBytes, type Entry } from '../../../src/replication/raft/entry.js';
 import { RaftLog } from '../../../src/replication/raft/raft-log.js';
 
@@ -26,8 +26,8 @@ function emptyLog(): RaftLog {
   return new RaftLog({ baseIndex: 0, baseTerm: 0, runs: [], revision: 0, entries: [] });
 }
 
-test('a log holds what a plain list of entries holds', () => {
-  fc.assert(
+test('a log holds what a plain list of entries holds', async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 80 }), (steps) => {
       const log = emptyLog();
       const entries: Entry[] = [];

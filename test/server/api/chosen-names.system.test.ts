@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseJsonString } from '../../../src/base/chosen-names.js';
 import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.js';
 import { problemOf } from '../../../src/database/commands/command-table.js';
@@ -82,8 +82,8 @@ test('names of digits are not hashed as they are: keys of a batch', async (t) =>
   assert.deepEqual(await hashedDuring(() => post('/api/v1/kv/batch/delete', keys)), []);
 });
 
-test('a JSON string is parsed to what it stands for', () => {
-  fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => parseJsonString(JSON.stringify(text)) === text));
+test('a JSON string is parsed to what it stands for', async () => {
+  await fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => parseJsonString(JSON.stringify(text)) === text));
   assert.equal(parseJsonString('"\\ud83d\\ude00\\n\\u0036"'), '😀\n6');
   assert.equal(parseJsonString('"\\ude00"'), '\ude00');
 });

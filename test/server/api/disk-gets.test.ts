@@ -120,7 +120,7 @@ async function binaryPort(t: TestContext, clock: ManualClock, options: PortOptio
 
 function httpPort(library: 'auto' | 'node') {
   return async (t: TestContext, clock: ManualClock, options: PortOptions, token: string) => {
-    const api = await startFixture(t, { ...options, clock, http: chooseServer(library, false).make({}) });
+    const api = await startFixture(t, { ...options, clock, http: chooseServer(library).make({}) });
     const leaving = new AbortController();
     const init = { signal: leaving.signal, headers: token === '' ? {} : { authorization: `Bearer ${token}` } };
     const get = async (key: string, isStale = false): Promise<Result> => {

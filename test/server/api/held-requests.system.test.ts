@@ -165,7 +165,7 @@ for (const server of ['auto', 'node'] as const) {
   const httpPort = async (t: TestContext, { access }: Withdrawal) => {
     const clock = new ManualClock();
     const parts = { memory: new MemoryBudget(1 << 20, clock), gate: new RequestGate(clock) };
-    const api = await startFixture(t, { ...parts, access: access.known, http: chooseServer(server, false).make({}) });
+    const api = await startFixture(t, { ...parts, access: access.known, http: chooseServer(server).make({}) });
     await put(api.service, key, LARGE_VALUE);
     return { ...parts, ...api };
   };

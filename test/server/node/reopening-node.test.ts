@@ -31,7 +31,7 @@ async function start(whileOpening: (number: number, hooks: ReopeningHooks) => vo
   return { node, gate, events, hooks, serve };
 }
 
-const settled = (): Promise<void> => new Promise(setImmediate);
+const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test('a node that wants to reopen while it opens is replaced before any port serves it', async () => {
   const { events, gate } = await start((number, hooks) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Prng } from '../../../sim/prng.js';
 import { hasOrder } from './every-order.js';
 import { checkLinearizable, UndecidedError } from '../../../sim/checkers/linearizability.js';
@@ -383,7 +383,7 @@ for (const { name, spoil } of SPOILERS) {
   });
 }
 
-test('the verdict equals that of trying every order', () => {
+test('the verdict equals that of trying every order', async () => {
   const verdicts = { legal: 0, illegal: 0 };
   const condition = fc.oneof(
     fc.constant(null),
@@ -397,7 +397,7 @@ test('the verdict equals that of trying every order', () => {
   );
   const times = fc.uniqueArray(fc.nat(40), { minLength: 12, maxLength: 12 });
   const arbitrary = fc.tuple(fc.array(row, { minLength: 1, maxLength: 6 }), times, fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(arbitrary, ([rows, points, isSequential]) => {
       const ordered = isSequential ? points.toSorted((a, b) => a - b) : points;
       const operations = rows.map((each, id): Operation => {

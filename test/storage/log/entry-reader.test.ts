@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Prng } from '../../../sim/prng.js';
 import type { LoggedEntry } from '../../../src/storage/log/entry-reader.js';
 import { FIRST_RECORD_OFFSET, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.js';
@@ -64,7 +64,7 @@ test('a reader that goes on where it stopped gets every entry, whatever the size
   const world = new World(3);
   const life = await filled(world, 120);
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(
         fc.record({ replicaId: fc.constantFrom(1, 2), from: fc.integer({ min: 1, max: 120 }), maxBytes: fc.nat(3000) }),
         {

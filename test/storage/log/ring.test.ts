@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LogRing } from '../../../src/storage/log/ring.js';
 import { CONTROL_BYTES, ControlArea, WORD_DURABLE } from '../../../src/storage/log/shared-area.js';
 
@@ -29,12 +29,12 @@ function release(ring: LogRing, control: ControlArea, sequence: number): void {
   ring.release(sequence);
 }
 
-test('Rule shared-buffers-have-one-owner: no record is written over before it is released', () => {
+test('Rule shared-buffers-have-one-owner: no record is written over before it is released', async () => {
   const step = fc.oneof(
     fc.record({ publish: fc.integer({ min: 1, max: RING_BYTES / 4 }) }),
     fc.record({ release: fc.integer({ min: 1, max: 6 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const { ring, control } = newRing();
       const live: { sequence: number; offset: number; bytes: number }[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { xxHash32 } from '../../../src/base/hash.js';
 import type { Revision } from '../../../src/base/times.js';

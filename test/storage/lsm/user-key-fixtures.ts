@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../src/base/bytes.js';
 import { records, revisions, sortEntries, type Entry } from './table-fixtures.js';
 

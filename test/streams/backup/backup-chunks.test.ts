@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
 import { addKey, joinChunks } from '../../../src/streams/backup/write/backup-chunks.js';
 import { compareBytes } from '../../../src/base/bytes.js';
@@ -18,9 +18,9 @@ function chunkOf(own: readonly Buffer[], start: Uint8Array, most: number): Backu
   return { keys: keys.view(), lines: Buffer.from(lines.join('')), next: rest[most] ?? null };
 }
 
-test('chunks of several nodes become one list of all keys in their order, whatever each node has and reads', () => {
+test('chunks of several nodes become one list of all keys in their order, whatever each node has and reads', async () => {
   const key = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 3 }), fc.nat(2), fc.integer({ min: 1, max: 5 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(key, { selector: ([bytes]) => bytes.join() }), (keys) => {
       const sorted = keys.map(([bytes]) => Buffer.from(bytes)).sort(compareBytes);
       const nodeOf = new Map(keys.map(([bytes, node]) => [Buffer.from(bytes).toString('hex'), node]));

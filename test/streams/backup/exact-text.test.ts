@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fileEntries } from '../../../src/console/transfer/file-entries.js';
 import { fileText } from '../../../src/console/transfer/file-text.js';
 import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
@@ -16,7 +16,7 @@ const JSON_TEXT = fc
   .tuple(TOKENS, fc.array(SPACE, { minLength: 10, maxLength: 10 }))
   .map(([tokens, spaces]) => ['', ...tokens].map((token, i) => token + spaces[i]!).join(''));
 
-function lineOf(text: string, key = 'a'): Buffer {
+function lineOf(text: string, key = 'a'): Buffer<ArrayBuffer> {
   const [writer, bytes] = [new ByteWriter(64), Buffer.from(text)];
   const keyView = { key: Buffer.from(key), keyStart: 0, keyLength: Buffer.byteLength(key) };
   const version = { bytes, start: 0, length: bytes.length, revision: 7, expiresAtMs: 0, contentType: '' };
@@ -30,8 +30,8 @@ function textIn(line: Buffer): string {
   return Buffer.from(bytes).toString();
 }
 
-test('a line returns the exact text of JSON, and any other parser finds the same members in it', () => {
-  fc.assert(
+test('a line returns the exact text of JSON, and any other parser finds the same members in it', async () => {
+  await fc.assert(
     fc.property(JSON_TEXT, fc.constantFrom('a', 'é":\n'), (text, key) => {
       const line = lineOf(text, key).subarray(0, -1);
       assert.doesNotMatch(line.toString(), /[\r\n]/);
@@ -64,7 +64,7 @@ test('a value whose escapes would make its line too long to read is written in b
 
 test('the console imports the exact text without the space around it, in the first line and in others', async () => {
   await fc.assert(
-    fc.asyncProperty(JSON_TEXT, async (text) => {
+    fc.property(JSON_TEXT, async (text) => {
       const file = new Blob([lineOf(text), lineOf(text, 'b'), '{"done":true,"count":2}\n']);
       const values = [];
       for await (const { value } of fileEntries(fileText(file, () => {}))) values.push(value);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { byPartition, RowList } from '../../../src/streams/mirror/row-list.js';
 
@@ -10,9 +10,9 @@ function listOf(keys: readonly (readonly [string, number])[]): Uint8Array {
   return rows.bytes;
 }
 
-test('each partition gets its rows in their order, from any number of lists', () => {
+test('each partition gets its rows in their order, from any number of lists', async () => {
   const row = fc.tuple(fc.constantFrom('a', 'b', 'c', '{a}1', '{a}2', 'x'.repeat(300)), fc.integer({ min: 1 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(row)), fc.constantFrom(1, 2, 64), (lists, count) => {
       const partitionOf = ([key]: readonly [string, number]): number => hashKey(Buffer.from(key), count).partition;
       const parts = byPartition(lists.map(listOf), count);

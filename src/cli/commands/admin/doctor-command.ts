@@ -111,7 +111,7 @@ Examples:
 
 async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   const machine: Finding[] = [
-    nodeVersion(),
+    { check: 'node', status: 'ok', detail: process.version },
     glibc(),
     allocator(),
     httpServer(options),
@@ -138,16 +138,6 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   say(terminal, colour(terminal, 'green', 'A node can run here.'));
 }
 
-function nodeVersion(): Finding {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const ok = major > 20 || (major === 20 && minor >= 19);
-  return {
-    check: 'node',
-    status: ok ? 'ok' : 'fail',
-    detail: `${process.version}${ok ? '' : '; 20.19 or newer is needed'}`,
-  };
-}
-
 function glibc(): Finding {
   const version = glibcVersion();
   if (version !== undefined) return { check: 'glibc', status: 'ok', detail: version };
@@ -166,10 +156,8 @@ function allocator(): Finding {
 
 function httpServer(options: Options): Finding {
   try {
-    const { description, reason, caveat } = chooseServer(options.httpServer, (options.tlsCert ?? '') !== '');
-    const detail = `${description}: ${reason}`;
-    if (caveat === '') return { check: HTTP_CHECK, status: 'ok', detail };
-    return { check: HTTP_CHECK, status: 'warn', detail: `${detail}. ${caveat}` };
+    const { description, reason } = chooseServer(options.httpServer);
+    return { check: HTTP_CHECK, status: 'ok', detail: `${description}: ${reason}` };
   } catch (error) {
     return { check: HTTP_CHECK, status: 'fail', detail: (error as Error).message };
   }

@@ -4,7 +4,6 @@
 
 import { CairnError } from '../../../base/errors.js';
 import { ETCD_KEYS } from '../../../base/etcd-keys.js';
-import { groupBy } from '../../../base/group-by.js';
 import { covers, without, type KeyRange } from '../../../base/key-ranges.js';
 import { userField, type Principal } from '../../../base/principal.js';
 import { ATTACHMENTS } from '../../../storage/lsm/row-key.js';
@@ -43,7 +42,7 @@ export function attachRefusal(
   if (attaching.length === 0) return null;
   const writable = writableBy(user);
   if (coversKeyspace(writable)) return null;
-  for (const [id, ofLease] of groupBy(attaching, ({ fields }) => fields.lease)) {
+  for (const [id, ofLease] of Map.groupBy(attaching, ({ fields }) => fields.lease)) {
     const lease = state.read(leaseKeyOf(id))!;
     if (lease === NOT_HERE) return 'needs-fetch';
     const { owner } = storedLeaseOf(lease);

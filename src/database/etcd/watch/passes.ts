@@ -8,7 +8,6 @@ import { binarySearch } from '../../../base/binary-search.js';
 import { compareRanges } from '../../../base/bytes.js';
 import { cached } from '../../../base/cached.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { groupBy } from '../../../base/group-by.js';
 import { disjoint, type KeyRange } from '../../../base/key-ranges.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { Semaphore } from '../../../base/semaphore.js';
@@ -210,7 +209,7 @@ export class Passes {
 
 /** Divides watchers into batches whose ranges fit into one read. */
 function* batchesOf(watchers: readonly Watcher[]): Iterable<readonly Watcher[]> {
-  for (const alike of groupBy(watchers, ({ watch }) => watch.topic.withPrevious).values()) {
+  for (const alike of Map.groupBy(watchers, ({ watch }) => watch.topic.withPrevious).values()) {
     let batch: Watcher[] = [];
     let bytes = 0;
     for (const watcher of alike.sort((a, b) => a.after - b.after)) {

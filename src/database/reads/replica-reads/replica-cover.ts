@@ -3,7 +3,6 @@
 // a few nodes that together have all its partitions: a *cover*, which the greedy algorithm for set cover chooses. Among
 // equally useful nodes, each reader prefers the nodes whose names follow its own, so that readers choose different nodes.
 
-import { groupBy } from '../../../base/group-by.js';
 import { preferring } from '../../../base/preferring.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { cover, SAME_ZONE_MS } from '../set-cover.js';
@@ -45,7 +44,7 @@ export class ReplicaCover {
     for (const [nodeId, failedMs] of this.#failedMs) if (nowMs - failedMs >= AVOID_MS) this.#failedMs.delete(nodeId);
     const candidates = partitions.map((partition) => this.#fromOwnPosition(this.#best(holdersOf(partition))));
     const nodeOf = new Map(cover(candidates, new Set()).map((nodeId, i) => [partitions[i]!, nodeId]));
-    const byNode = groupBy(partitions, (partition) => nodeOf.get(partition)!);
+    const byNode = Map.groupBy(partitions, (partition) => nodeOf.get(partition)!);
     this.#last = { partitions, cover: byNode, chosenMs: nowMs };
     return byNode;
   }

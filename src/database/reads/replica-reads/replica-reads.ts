@@ -1,6 +1,5 @@
 import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { detour } from '../../../base/failpoints.js';
-import { groupBy } from '../../../base/group-by.js';
 import type { Revision } from '../../../base/times.js';
 import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
 import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
@@ -172,7 +171,7 @@ export class ReplicaReads {
     const unreadable = partitions.find((partition) => holdersLeft(partition).length === 0);
     if (unreadable !== undefined) return unreadable;
     if (assignment === 'cover') return this.#cover.choose(partitions, holdersLeft);
-    return groupBy(partitions, (partition) => holdersLeft(partition)[0]!);
+    return Map.groupBy(partitions, (partition) => holdersLeft(partition)[0]!);
   }
 
   readPart(

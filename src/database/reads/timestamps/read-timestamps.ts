@@ -19,7 +19,6 @@ import type { Clock } from '../../../ports/clock.js';
 import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { sleep } from '../../../ports/backoff.js';
-import { groupBy } from '../../../base/group-by.js';
 import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
 import type { CommitFences } from './commit-fences.js';
 import {
@@ -371,7 +370,7 @@ export class ReadTimestamps {
   // --- Requests to the leaders.
 
   #leaders(partitions: readonly number[]): ReadonlyMap<string, readonly number[]> {
-    return groupBy(partitions, (partition) => this.#leaderOf(partition));
+    return Map.groupBy(partitions, (partition) => this.#leaderOf(partition));
   }
 
   #leaderOf(partition: number): string {

@@ -20,7 +20,10 @@ interface DfaState {
 
 /** A boolean formula over the substrings that every match must contain. */
 interface Prefilter {
-  eval(text: { hasString(wanted: { readonly str: string }): boolean; hasAnyString(): boolean }, at: number): boolean;
+  eval(
+    text: { indexOfString(wanted: { readonly str: string }): number; indexOfAnyString(): number },
+    at: number,
+  ): boolean;
 }
 
 /** Constants of re2js. */
@@ -81,13 +84,14 @@ export function searchByDfa(expression: RE2JS, text: string, maxSteps: number): 
   return { isMatch: state.isMatch, steps };
 }
 
-/** `includes` is many times as fast as the DFA, and most texts of a scan do not match. */
+/** `indexOf` is many times as fast as the DFA, and most texts of a scan do not match. */
 function lacksRequiredString(expression: RE2JS, text: string): boolean {
   const prefilter = expression.re2().prefilter as Prefilter | null;
   let searches = 0;
-  const hasString = ({ str }: { readonly str: string }): boolean =>
-    ++searches > MAX_STRING_SEARCHES || text.includes(str);
-  return prefilter?.eval({ hasString, hasAnyString: () => true }, 0) === false;
+  // A string that is not searched for counts as found.
+  const indexOfString = ({ str }: { readonly str: string }): number =>
+    ++searches > MAX_STRING_SEARCHES ? 0 : text.indexOf(str);
+  return prefilter?.eval({ indexOfString, indexOfAnyString: () => 0 }, 0) === false;
 }
 
 /** Returns the DFA of a pattern, with room for more states. */
@@ -101,8 +105,9 @@ function dfaOf(expression: RE2JS): Dfa {
   if (!cached.has(dfa)) {
     cached.add(dfa);
     cachedBytes += BYTES_PER_INSTRUCTION * expression.programSize();
-    // The DFA never reaches its own limit, at which its methods would return null.
+    // The DFA never reaches its own limits, at which its methods would return null.
     dfa.memBudget = dfa.stateBudget = 2 * MAX_CACHED_BYTES;
+    dfa.stateLimit = Infinity;
   }
   return dfa;
 }

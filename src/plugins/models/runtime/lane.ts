@@ -141,7 +141,7 @@ export class Lane {
       else for (const answer of message) if (this.#thread === thread) this.#onAnswer(thread, answer);
       this.#send();
     });
-    worker.on('error', (error) => {
+    worker.on('error', (error: Error) => {
       if (this.#thread === thread) this.#onCrash(thread, error);
     });
     return thread;

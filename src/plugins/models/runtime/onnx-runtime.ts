@@ -99,15 +99,9 @@ export class OnnxRuntime {
     const results = await session.run(feeds, outputs, QUIET);
     return outputs.map((name) => {
       const { type, dims, data } = results[name]!;
-      return [name, { datatype: DATATYPES.get(type)!, shape: dims, data: type === 'float16' ? bitsOf(data) : data }];
+      return [name, { datatype: DATATYPES.get(type)!, shape: dims, data }];
     });
   }
-}
-
-/** The runtime returns a Float16Array where Node.js has that class. */
-function bitsOf(data: TensorData): Uint16Array {
-  const { buffer, byteOffset, length } = data as Uint16Array;
-  return new Uint16Array(buffer, byteOffset, length);
 }
 
 export function signatureOf({ inputMetadata, outputMetadata }: Session): Signature {

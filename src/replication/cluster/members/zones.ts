@@ -1,7 +1,6 @@
 // A zone is a set of nodes that can fail together: a rack, a data centre or a region. Each node announces its zone, and
 // the cluster map stores it. Zones take effect only when every node has a zone. Otherwise each step of a rolling
 // restart would move data (rule zones-count-together).
-import { groupBy } from '../../../base/group-by.js';
 
 interface ZonedNode {
   readonly nodeId: string;
@@ -43,7 +42,7 @@ export function inOtherZones({ nodes }: ZonedMap, self: string): string[] {
 
 /** The nodes of each zone. Zones and nodes stay in the order in which they come. */
 export function byZone<Node extends Pick<ZonedNode, 'zone'>>(nodes: readonly Node[]): Map<string, Node[]> {
-  return groupBy(nodes, ({ zone }) => zone ?? '');
+  return Map.groupBy(nodes, ({ zone }) => zone ?? '');
 }
 
 function hasZone({ zone }: ZonedNode): boolean {

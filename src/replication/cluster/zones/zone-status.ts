@@ -2,7 +2,6 @@
 // replicas may still be moving and nodes may already be down. The status therefore uses the actual voters. The node
 // also produces the messages, which the `cairn` command, the console and the metrics only display.
 import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.js';
-import { groupBy } from '../../../base/group-by.js';
 import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.js';
 import { summaryOf, warningsOf } from './zone-messages.js';
 
@@ -92,7 +91,7 @@ function measuredRoundTrips({ self, nodes }: ZoneInputs): ZoneRoundTrip[] {
  * measurements, so that one busy node does not pass for a slow link.
  */
 function medianRoundTrips(measured: readonly ZoneRoundTrip[]): ZoneRoundTrip[] {
-  const byPair = groupBy(measured, ({ from, to }) => `${from} ${to}`);
+  const byPair = Map.groupBy(measured, ({ from, to }) => `${from} ${to}`);
   return [...byPair.keys()]
     .toSorted((a, b) => (a < b ? -1 : 1))
     .map((pair) => {

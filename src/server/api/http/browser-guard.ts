@@ -19,7 +19,7 @@ type Client = string | HttpResponse;
 const EXPOSED_HEADERS =
   'Allow, Content-Disposition, ETag, Link, Preference-Applied, RateLimit, RateLimit-Policy, Retry-After, ' +
   'WWW-Authenticate, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
-/** uWebSockets.js 20.30 does not answer a request that has other characters in the name of a header. */
+/** Some proxies read "_" in a name as "-", so such a name could pass for a header of the proxy. */
 const HEADER_NAME = /^[a-z\d-]+$/i;
 /** With these headers, a page could choose the address, the host or the scheme that a proxy reports. */
 const PROXY_HEADER = /^(?:x-)?forwarded(?:-|$)|^via$|(?:real|client|connecting)-ip$/i;

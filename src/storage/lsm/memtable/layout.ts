@@ -47,10 +47,7 @@ export const HAS_OLDER = 0x8000_0000 | 0;
 
 /** The smallest arena: room for the tree's first nodes and a few small entries. */
 export const MIN_ARENA_BYTES = 16 * 1024;
-/**
- * Node 20 limits a typed array to 4 GiB; links need 30 bits then, which leaves 2 for an index
- * slot's tag.
- */
+/** Links need 30 bits at this size, which leaves 2 for an index slot's tag. */
 export const MAX_ARENA_BYTES = 4 * 1024 ** 3;
 
 /**

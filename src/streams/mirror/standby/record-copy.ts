@@ -6,7 +6,6 @@
 // writes, and the last pass runs after the fence.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { groupBy } from '../../../base/group-by.js';
 import type { Revision } from '../../../base/times.js';
 import { Backoff } from '../../../ports/backoff.js';
 import { retry, RETRYABLE } from '../../../replication/cluster/leader-rpc.js';
@@ -91,7 +90,7 @@ export class RecordCopy {
         copied.partitionCounts.add(originOf(key).partitionCount);
         copied.expiresAt = Math.max(copied.expiresAt, expiresAt);
       }
-      const parts = groupBy(rows, ({ key }) => partitionOfInherited(key, layout));
+      const parts = Map.groupBy(rows, ({ key }) => partitionOfInherited(key, layout));
       await Promise.all(Array.from(parts, ([partition, part]) => records.store(partition, part, range.upTo)));
       if (!page.next) return count;
       from = page.next;

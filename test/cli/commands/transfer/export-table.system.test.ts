@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { parse } from 'csv-parse/sync';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { startServer } from '../../../server/api/binary/harness.js';
 import { temporaryDirectory } from '../../../integration/data-directory.js';
 import { runCli } from '../../run-cli.js';
@@ -73,7 +73,7 @@ test('any keys and values come back, and no cell is a formula under any delimite
   const name = fc.oneof(fc.constantFrom('a', 'b', '__proto__'), text);
   const value = fc.oneof(leaf, fc.dictionary(name, leaf, { maxKeys: 3 }));
   const item = fc.record({ key: text.filter((key) => key !== ''), value });
-  const items = fc.sample(item, { seed: 33, numRuns: 600 });
+  const items = await fc.sample(item, { seed: 33, numRuns: 600 });
   const from = await node(
     t,
     items.map((each) => JSON.stringify(each)),

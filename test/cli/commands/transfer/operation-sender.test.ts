@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import { partitionOf } from '../../../../src/base/placement.js';
 import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
@@ -41,11 +41,11 @@ const distinct = (count: number): string[] => Array.from({ length: count }, (_, 
 test('in any order of answers each line is written once, and the lines of a key in their order', async () => {
   const keys = fc.array(fc.nat(60).map(String), { minLength: 40, maxLength: 80 });
   const sizes = fc.integer({ min: 1, max: 4 });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     keys,
     sizes,
     sizes,
-    fc.infiniteStream(fc.nat()),
+    fc.iterator(fc.nat(), { minLength: Infinity }),
     async (all, batchSize, parallel, picks) => {
       const { sender, asked } = senderOf(batchSize, parallel);
       const finished = addAll(sender, all).then(() => sender.finish());

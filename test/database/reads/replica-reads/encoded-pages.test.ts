@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CairnError } from '../../../../src/base/errors.js';
 import { itemsOf, lastKeyOf, pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
 import { decodePartResponse, encodePartResponse } from '../../../../src/encoding/codec/part-protocol.js';
@@ -23,8 +23,8 @@ function fieldsOf({ key, value, revision, expiresAtMs, contentType }: StoredItem
   return [[...key], [...value], revision, expiresAtMs, contentType];
 }
 
-test('the generated code, which earlier releases use, reads an encoded page', () => {
-  fc.assert(
+test('the generated code, which earlier releases use, reads an encoded page', async () => {
+  await fc.assert(
     fc.property(ITEMS, fc.boolean(), (items, done) => {
       const answer = decodePeerMessage(peerWire.PartAnswer, encodePartResponse({ page: pageOf(items), done }));
       assert.deepEqual((answer.items as StoredItem[]).map(fieldsOf), items.map(fieldsOf));
@@ -37,8 +37,8 @@ test('the generated code, which earlier releases use, reads an encoded page', ()
   );
 });
 
-test('a page of the generated code is read in place', () => {
-  fc.assert(
+test('a page of the generated code is read in place', async () => {
+  await fc.assert(
     fc.property(ITEMS, fc.boolean(), (items, done) => {
       const response = decodePartResponse(peerWire.PartAnswer.encode({ items, done }).finish());
       assert.deepEqual(itemsOf(response.page).map(fieldsOf), items.map(fieldsOf));

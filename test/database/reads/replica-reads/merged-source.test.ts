@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MergedSource } from '../../../../src/database/reads/replica-reads/merged-source.js';
 import { collectItems, giveItem } from '../../../../src/database/reads/scan-items.js';
 import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
@@ -44,7 +44,7 @@ class Pages implements ItemSource {
 
 test('all items come once and in order, in pages of the size asked for, and the end is known with the last one', async () => {
   const sources = fc.array(fc.uniqueArray(fc.nat(200), { maxLength: 30 }), { minLength: 1, maxLength: 5 });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     ...[sources, fc.boolean(), fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 9 })],
     async (drawn, reverse, limit, most) => {
       // Each key is in one partition.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { skipMembers, skipValue } from '../../../../src/encoding/json/filter/skip.js';
 import { JsonText } from '../../../../src/encoding/json/json-text.js';
 
@@ -21,15 +21,15 @@ function assertSkipped(value: string): void {
   assert.equal(skipMembers(bytes, words, 1, end, 1 << 'wanted'.length), Buffer.byteLength(before), value);
 }
 
-test('a value ends at its own last byte, whatever its strings and containers hold', () => {
-  const string = fc.string({ unit: fc.constantFrom(...'[]{}|\\":,1aéܜ') });
+test('a value ends at its own last byte, whatever its strings and containers hold', async () => {
+  const string = fc.string({ unit: fc.constantFrom(...Array.from('[]{}|\\":,1aéܜ')) });
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof({ maxDepth: 4 }, fc.constantFrom(1, -2.5, 12345, null), string, tie('array'), tie('object')),
     array: fc.array(tie('value'), { maxLength: 5 }),
     object: fc.dictionary(string, tie('value'), { maxKeys: 4 }),
   }));
   const isSkipped = fc.property(value, fc.nat(2), (each, indent) => assertSkipped(JSON.stringify(each, null, indent)));
-  fc.assert(isSkipped, { seed: 1, numRuns: 3000 });
+  await fc.assert(isSkipped, { seed: 1, numRuns: 3000 });
 });
 
 test('white space may surround the colon of a skipped member', () => {

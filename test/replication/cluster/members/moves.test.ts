@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { firstMap, withoutNode, withState } from '../../../../src/replication/cluster/members/cluster-map.js';
 import type { DesiredPlacement } from '../../../../src/replication/cluster/members/desired-placement.js';
 import { moveOf, movesOf, redundancyOf, type Placement } from '../../../../src/replication/cluster/members/moves.js';
@@ -63,9 +63,9 @@ test('moves are counted in all and by node, without partitions of which nothing 
   assert.deepEqual(Object.fromEntries(nodes), { c: { toCome: 0, toGo: 2 }, d: { toCome: 2, toGo: 0 } });
 });
 
-test('a partition is settled exactly when there is no next change', () => {
+test('a partition is settled exactly when there is no next change', async () => {
   const nodes = fc.subarray('abcdefg'.split(''), { minLength: 1, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(nodes, { minLength: 1, maxLength: 6 }), (goals) => {
       let configuration = initialConfiguration(['a']);
       let nextId = 2;

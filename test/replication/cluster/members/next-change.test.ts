@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   desiredPlacementsOf,
   type DesiredPlacement,
@@ -95,9 +95,9 @@ test('nodes that nobody has heard of keep their replica of the map and lose thei
   );
 });
 
-test('whatever the goals were before, a group reaches its goal, and the number of voters is never below that of both ends', () => {
+test('whatever the goals were before, a group reaches its goal, and the number of voters is never below that of both ends', async () => {
   const nodes = fc.subarray('abcdefg'.split(''), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(nodes, { minLength: 1, maxLength: 6 }), fc.constantFrom(1, 3, 5), (goals, maxVoters) => {
       let configuration = initialConfiguration(['a']);
       for (const each of goals) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   placePartitions,
   type RingMember,
@@ -39,8 +39,8 @@ function moved(before: readonly RingPlacement[], after: readonly RingPlacement[]
   );
 }
 
-test('each partition has as many distinct replicas as there may be, and one of them is to lead', () => {
-  fc.assert(
+test('each partition has as many distinct replicas as there may be, and one of them is to lead', async () => {
+  await fc.assert(
     fc.property(memberLists(9, fc.integer({ min: 1, max: 4 })), partitionCounts, (members, partitions) => {
       const placements = placePartitions(members, partitions, REPLICATION_FACTOR);
       assert.equal(placements.length, partitions);
@@ -54,8 +54,8 @@ test('each partition has as many distinct replicas as there may be, and one of t
   );
 });
 
-test('no node has more than 1.15 times its share of the replicas, nor more than its share of the leaders', () => {
-  fc.assert(
+test('no node has more than 1.15 times its share of the replicas, nor more than its share of the leaders', async () => {
+  await fc.assert(
     fc.property(memberLists(9, fc.constant(1)), partitionCounts, (members, partitions) => {
       const placements = placePartitions(members, partitions, REPLICATION_FACTOR);
       const replicas = count(placements, (placement) => placement.replicas);
@@ -81,18 +81,22 @@ test('a node of twice the weight has about twice the partitions', () => {
   }
 });
 
-test('the placement is the same on every node, in whatever order it knows the members', () => {
-  fc.assert(
-    fc.property(memberLists(9, fc.integer({ min: 1, max: 3 })), fc.infiniteStream(fc.nat()), (members, order) => {
-      const shuffled = members
-        .map((member) => ({ member, at: order.next().value }))
-        .sort((a, b) => a.at - b.at)
-        .map(({ member }) => member);
-      assert.deepEqual(
-        placePartitions(shuffled, 64, REPLICATION_FACTOR),
-        placePartitions(members, 64, REPLICATION_FACTOR),
-      );
-    }),
+test('the placement is the same on every node, in whatever order it knows the members', async () => {
+  await fc.assert(
+    fc.property(
+      memberLists(9, fc.integer({ min: 1, max: 3 })),
+      fc.iterator(fc.nat(), { minLength: Infinity }),
+      (members, order) => {
+        const shuffled = members
+          .map((member) => ({ member, at: order.next().value! }))
+          .sort((a, b) => a.at - b.at)
+          .map(({ member }) => member);
+        assert.deepEqual(
+          placePartitions(shuffled, 64, REPLICATION_FACTOR),
+          placePartitions(members, 64, REPLICATION_FACTOR),
+        );
+      },
+    ),
     { numRuns: RUNS },
   );
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { withLeaderZone } from '../../../../src/replication/cluster/members/cluster-map.js';
 import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.js';
 import { chooseVoters } from '../../../../src/replication/cluster/members/voters.js';
@@ -19,12 +19,12 @@ function largestSafeSet(nodes: readonly string[], most: number): number {
   return Math.max(0, ...safe.map(({ length }) => length));
 }
 
-test('Rule no-zone-has-a-majority: the voters are the largest odd set that bears the loss of any zone', () => {
+test('Rule no-zone-has-a-majority: the voters are the largest odd set that bears the loss of any zone', async () => {
   const nodeLists = zoneSizes(2).chain((sizes) => {
     const all = nodesIn(sizes);
     return fc.shuffledSubarray(all, { minLength: 2, maxLength: Math.min(9, all.length) });
   });
-  fc.assert(
+  await fc.assert(
     fc.property(nodeLists, fc.integer({ min: 1, max: 7 }), fc.boolean(), (nodeIds, most, isLed) => {
       const leaderZone = isLed ? zoneOf(nodeIds.at(-1)!) : undefined;
       const nodes = nodeIds.map((nodeId) => ({ nodeId, zone: zoneOf(nodeId) }));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { withLeaderZone, withState, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
 import {
   desiredPlacementsOf,
@@ -46,8 +46,8 @@ function margin(configuration: Configuration, down: string): number {
 
 const factors = fc.integer({ min: 1, max: 7 });
 
-test('when zones begin, each group reaches its voters in two steps, and the status tells when it has', () => {
-  fc.assert(
+test('when zones begin, each group reaches its voters in two steps, and the status tells when it has', async () => {
+  await fc.assert(
     fc.property(zoneSizes(2), factors, fc.boolean(), (sizes, factor, isLed) => {
       const nodes = nodesIn(sizes);
       const map = isLed ? withLeaderZone(zonedMap(nodes), 'b')! : zonedMap(nodes);
@@ -70,8 +70,8 @@ test('when zones begin, each group reaches its voters in two steps, and the stat
   );
 });
 
-test('Rule moves-never-weaken: while a node is down, no step leaves a group weaker than both its start and its goal', () => {
-  fc.assert(
+test('Rule moves-never-weaken: while a node is down, no step leaves a group weaker than both its start and its goal', async () => {
+  await fc.assert(
     fc.property(zoneSizes(3), fc.integer({ min: 3, max: 7 }), fc.nat(), fc.nat(), (sizes, factor, first, second) => {
       const nodes = nodesIn(sizes);
       const [drained, down] = [nodes[first % nodes.length]!, nodes[second % nodes.length]!];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   placePartitions,
   type RingMember,
@@ -17,10 +17,15 @@ function membersIn(sizes: readonly number[], suffix = ''): RingMember[] {
 
 /** Any zone sizes, weights and replication factor, with or without a leader zone. */
 const clusters = fc
-  .tuple(zoneSizes(2), fc.infiniteStream(fc.constantFrom(1, 1, 1, 2, 5)), fc.integer({ min: 1, max: 7 }), fc.nat(11))
+  .tuple(
+    zoneSizes(2),
+    fc.iterator(fc.constantFrom(1, 1, 1, 2, 5), { minLength: Infinity }),
+    fc.integer({ min: 1, max: 7 }),
+    fc.nat(11),
+  )
   .map(([sizes, weights, factor, led]) => ({
     sizes,
-    members: membersIn(sizes).map((member) => ({ ...member, weight: weights.next().value })),
+    members: membersIn(sizes).map((member) => ({ ...member, weight: weights.next().value! })),
     factor,
     leaderZone: led < sizes.length ? 'abcdef'[led] : undefined,
   }));
@@ -33,8 +38,8 @@ function moved(before: readonly RingPlacement[], after: readonly RingPlacement[]
   return after.flatMap(({ replicas }, i) => replicas.filter((nodeId) => !before[i]!.replicas.includes(nodeId))).length;
 }
 
-test('the replicas of each partition are as evenly spread as the sizes of the zones allow', () => {
-  fc.assert(
+test('the replicas of each partition are as evenly spread as the sizes of the zones allow', async () => {
+  await fc.assert(
     fc.property(clusters, ({ sizes, members, factor, leaderZone }) => {
       for (const { replicas } of placePartitions(members, PARTITIONS, factor, { leaderZone, isLevelled: true })) {
         assert.equal(new Set(replicas).size, Math.min(factor, members.length));
@@ -47,8 +52,8 @@ test('the replicas of each partition are as evenly spread as the sizes of the zo
   );
 });
 
-test('Rule no-zone-has-a-majority: each partition with three replicas or more bears the loss of any of three zones or more', () => {
-  fc.assert(
+test('Rule no-zone-has-a-majority: each partition with three replicas or more bears the loss of any of three zones or more', async () => {
+  await fc.assert(
     fc.property(clusters, ({ sizes, members, factor, leaderZone }) => {
       for (const { replicas, voters, preferredLeader } of placePartitions(members, PARTITIONS, factor, {
         leaderZone,
@@ -63,8 +68,8 @@ test('Rule no-zone-has-a-majority: each partition with three replicas or more be
   );
 });
 
-test('the placement with zones is the same in whatever order a node knows the members', () => {
-  fc.assert(
+test('the placement with zones is the same in whatever order a node knows the members', async () => {
+  await fc.assert(
     fc.property(clusters, ({ members, factor, leaderZone }) => {
       const place = (order: readonly RingMember[]): RingPlacement[] =>
         placePartitions(order, 16, factor, { leaderZone, isLevelled: true });
@@ -74,8 +79,8 @@ test('the placement with zones is the same in whatever order a node knows the me
   );
 });
 
-test('a leader zone moves no data if there are no more zones than replicas', () => {
-  fc.assert(
+test('a leader zone moves no data if there are no more zones than replicas', async () => {
+  await fc.assert(
     fc.property(clusters, ({ sizes, members, factor }) => {
       const place = (zone?: string): RingPlacement[] =>
         placePartitions(members, 16, Math.max(factor, sizes.length), { leaderZone: zone, isLevelled: true });

@@ -105,7 +105,7 @@ export class RawClient {
 
   private constructor(socket: net.Socket) {
     this.socket = socket;
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#splitter.push(chunk);
       while (this.#splitter.next()) {
         const { bytes, start, end } = this.#splitter;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
@@ -132,7 +132,7 @@ test('Rule bad-input-costs-one-connection: any bytes get an answer or a refusal'
       return body;
     });
   await fc.assert(
-    fc.asyncProperty(fc.oneof(random, damaged), async (body) => {
+    fc.property(fc.oneof(random, damaged), async (body) => {
       await ask(world(), body).catch((error: unknown) => assert.ok(error instanceof CairnError));
     }),
     { numRuns: RUNS },

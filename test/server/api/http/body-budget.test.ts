@@ -89,7 +89,7 @@ test('a body gives its room back however its request ends', async (t) => {
 for (const server of ['auto', 'node'] as const) {
   test(`an upload that finds the queue full gets 503, and the next upload succeeds (${server})`, async (t) => {
     const { memory } = smallBudget();
-    const fixture = await startFixture(t, { memory, http: chooseServer(server, false).make({}) });
+    const fixture = await startFixture(t, { memory, http: chooseServer(server).make({}) });
     const others = [memory.share('request'), memory.share('request'), memory.share('request')] as const;
     others[0].resize(3 * MIB);
     others[1].tryGrow(MIB);
@@ -104,7 +104,7 @@ for (const server of ['auto', 'node'] as const) {
   test(`Rule busy-nodes-queue: concurrent uploads of many times the budget all succeed (${server})`, async (t) => {
     const { memory, untilUsed } = smallBudget();
     const waits = t.mock.method(AdmissionQueue.prototype, 'enqueue').mock;
-    const fixture = await startFixture(t, { memory, http: chooseServer(server, false).make({}) });
+    const fixture = await startFixture(t, { memory, http: chooseServer(server).make({}) });
     const held = await Promise.all(Array.from({ length: 12 }, () => holdBack(t, fixture)));
     await until('bodies wait', () => waits.callCount() >= 9);
     for (const socket of held.splice(8)) socket.destroy();
@@ -118,7 +118,7 @@ for (const server of ['auto', 'node'] as const) {
 for (const server of ['auto', 'node'] as const) {
   test(`Rule memory-is-budgeted: large reads wait until a client that reads nothing is evicted (${server})`, async (t) => {
     const { clock, memory, untilUsed } = smallBudget();
-    const fixture = await startFixture(t, { memory, http: chooseServer(server, false).make({}) });
+    const fixture = await startFixture(t, { memory, http: chooseServer(server).make({}) });
     const keys = Array.from({ length: 15 }, (_, i) => `k${i}`);
     for (const key of keys) await fixture.put(key, 'x'.repeat(1_000_000));
     const other = memory.share('request');

@@ -30,7 +30,7 @@ export async function startFixture(t: TestContext, options: Partial<HttpServerOp
   const server = await startHttpServer({
     host: '127.0.0.1',
     port: 0,
-    http: chooseServer('auto', false).make({}),
+    http: chooseServer('auto').make({}),
     service,
     schemas: memorySchemas(),
     indexes: memoryIndexes(),

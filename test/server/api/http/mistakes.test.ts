@@ -32,7 +32,7 @@ const REQUESTS: readonly (readonly [string, string, string, number, RegExp?])[] 
 
 for (const server of ['auto', 'node'] as const) {
   test(`${server}: a request is refused if ignoring a part of it would give a wrong result`, async (t) => {
-    const { port, put, fetch } = await startFixture(t, { http: chooseServer(server, false).make({}) });
+    const { port, put, fetch } = await startFixture(t, { http: chooseServer(server).make({}) });
     for (const [method, header, body, status, message] of REQUESTS) {
       const revision = await put('a', 0);
       const length = header.endsWith(CHUNKED) ? '' : `Content-Length: ${body.length}\r\n`;

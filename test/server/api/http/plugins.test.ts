@@ -52,7 +52,7 @@ function allow(access: MemoryAccess, prefix: string, right: 'read' | 'write'): v
 }
 
 for (const server of ['auto', 'node'] as const) {
-  const http = (): Pick<HttpServerOptions, 'http'> => ({ http: chooseServer(server, false).make({}) });
+  const http = (): Pick<HttpServerOptions, 'http'> => ({ http: chooseServer(server).make({}) });
 
   test(`a plugin gets the method, path, query and body of a call (${server})`, async (t) => {
     const { send, process } = await start(t, http());
@@ -190,7 +190,7 @@ test('a caller needs the right on the key of the path that the plugin routes', a
 test('a body that comes after the right is gone is refused', async (t) => {
   const access = peopledAccess();
   allow(access, 'plugins/', 'write');
-  const { open, process } = await start(t, { access: access.known, http: chooseServer('node', false).make({}) });
+  const { open, process } = await start(t, { access: access.known, http: chooseServer('node').make({}) });
   const headers = { Authorization: `Bearer ${access.tokenOf('ann')}`, 'Content-Length': 1, Expect: '100-continue' };
   const { outgoing, answer } = open('POST', '/bank/a', headers);
   await once(outgoing, 'continue');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { put as write } from '../../../../sim/writing.js';
 import { problemOf, startFixture, type Fixture } from './http-fixture.js';
 
@@ -61,7 +61,7 @@ function expected(keys: readonly string[], prefix: string): string[] {
 test('the pages of a list show each key and each group once, whatever the limit and the direction', async (t) => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '/'), minLength: 1, maxLength: 5 });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uniqueArray(text, { minLength: 1, maxLength: 30 }),
       fc.constantFrom('', 'a', 'a/', '/'),
       fc.integer({ min: 1, max: 6 }),

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BlockArena, type Extent } from '../../../../src/storage/engine/cache/block-arena.js';
 
-test('extents never overlap, and freed extents are coalesced', () => {
+test('extents never overlap, and freed extents are coalesced', async () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.integer({ min: 1, max: 3000 })), { maxLength: 200, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (script) => {
       const arena = new BlockArena(20_000, 8192);
       const live: Extent[] = [arena.allocate(8192, Infinity)!];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BlockCache } from '../../../../src/storage/engine/cache/block-cache.js';
 import { RecentMisses } from '../../../../src/storage/engine/cache/recent-misses.js';
 import type { Block, ReadKind } from '../../../../src/storage/lsm/table/block.js';
@@ -36,8 +36,8 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('drop' as const), file: fc.nat(4) }),
 );
 
-test('the cache never holds more bytes than it may, and never gives a block that was not added there', () => {
-  fc.assert(
+test('the cache never holds more bytes than it may, and never gives a block that was not added there', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const cache = cacheOf(3000);
       const added = new Map<string, number>();

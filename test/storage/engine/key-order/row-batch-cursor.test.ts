@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import type { KeyRange } from '../../../../src/base/key-ranges.js';
 import { RowBatch, RowBatchBuilder } from '../../../../src/storage/engine/key-order/row-batch.js';
@@ -45,7 +45,7 @@ function fakeThread(open: (range: KeyRange, readyOdds: number) => Cursor, batche
 
 test('Rule key-orders-hide-nothing: batch cursors that share a cache show the newest version of each key, whatever is evicted or blocked', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       userVersions,
       scans,
       fc.constantFrom(0, 3000, 1e6),

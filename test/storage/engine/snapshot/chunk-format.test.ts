@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { CorruptionError } from '../../../../src/base/errors.js';
 import {
@@ -65,8 +65,8 @@ test('chunks share one buffer, and a large entry does not make later chunks larg
   assert.equal(writer.seal(true).buffer, large.buffer);
 });
 
-test('entries are read back as they were written, whatever the size of the chunks', () => {
-  fc.assert(
+test('entries are read back as they were written, whatever the size of the chunks', async () => {
+  await fc.assert(
     fc.property(entries, fc.integer({ min: CHUNK_HEADER_BYTES, max: 400 }), (written, targetBytes) => {
       const chunks = chunksOf(written, targetBytes);
       let checksum = 0;
@@ -120,14 +120,14 @@ test('a chunk that is lost, repeated, out of order or of another stream is a Cor
   assert.throws(() => readChunkHeader(SMALL[1]!, 1, readChunkHeader(other[0]!, 0, 0).checksum), CorruptionError);
 });
 
-test('entries that no writer makes are a CorruptionError, and nothing else happens', () => {
+test('entries that no writer makes are a CorruptionError, and nothing else happens', async () => {
   const sealed = (body: readonly number[], entryCount: number): Uint8Array => {
     const bytes = Uint8Array.of(...new Uint8Array(CHUNK_HEADER_BYTES), ...body);
     bytes[8] = entryCount;
     bytes[12] = body.length;
     return bytes;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(255), { maxLength: 60 }), fc.nat(4), (body, entryCount) => {
       try {
         entriesOf([sealed(body, entryCount)]);
@@ -142,8 +142,8 @@ test('entries that no writer makes are a CorruptionError, and nothing else happe
   assert.throws(() => entriesOf([sealed([1, 97, 5, 1, 0, 9], 1)]), CorruptionError, 'more than its entries');
 });
 
-test('a stream that is cut anywhere gives the same chunks', () => {
-  fc.assert(
+test('a stream that is cut anywhere gives the same chunks', async () => {
+  await fc.assert(
     fc.property(
       entries,
       fc.integer({ min: CHUNK_HEADER_BYTES, max: 400 }),

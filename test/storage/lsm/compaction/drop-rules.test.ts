@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DropRules } from '../../../../src/storage/lsm/compaction/drop-rules.js';
 import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
 
@@ -43,8 +43,8 @@ function keep(
   return versions.filter((version) => rules.keeps(version.revision, version.record, 0));
 }
 
-test('Rules tombstones-stay-while-needed and old-versions-stay-covered: every read at or above the floor sees the same, whatever older versions lie elsewhere', () => {
-  fc.assert(
+test('Rules tombstones-stay-while-needed and old-versions-stay-covered: every read at or above the floor sees the same, whatever older versions lie elsewhere', async () => {
+  await fc.assert(
     fc.property(row, fc.nat(LAST), fc.nat(LAST), (versions, floor, split) => {
       // The merge has the newer part; the older part is in a table that it does not see.
       const merged = versions.slice(0, split);
@@ -56,8 +56,8 @@ test('Rules tombstones-stay-while-needed and old-versions-stay-covered: every re
   );
 });
 
-test('of a row without history only the newest version stays', () => {
-  fc.assert(
+test('of a row without history only the newest version stays', async () => {
+  await fc.assert(
     fc.property(row, fc.nat(LAST), fc.boolean(), (versions, floor, olderMayExist) => {
       const kept = keep(versions, floor, true, olderMayExist, false);
       const [newest] = versions;
@@ -67,8 +67,8 @@ test('of a row without history only the newest version stays', () => {
   );
 });
 
-test('Rule tombstones-stay-while-needed: with nothing older elsewhere, no absent version and one version at most stays at or below the floor', () => {
-  fc.assert(
+test('Rule tombstones-stay-while-needed: with nothing older elsewhere, no absent version and one version at most stays at or below the floor', async () => {
+  await fc.assert(
     fc.property(row, fc.nat(LAST), (versions, floor) => {
       const low = keep(versions, floor, true, false).filter((version) => version.revision <= floor);
       assert.ok(low.length <= 1);
@@ -78,8 +78,8 @@ test('Rule tombstones-stay-while-needed: with nothing older elsewhere, no absent
   );
 });
 
-test('every version above the floor stays', () => {
-  fc.assert(
+test('every version above the floor stays', async () => {
+  await fc.assert(
     fc.property(row, fc.nat(LAST), fc.boolean(), (versions, floor, olderMayExist) => {
       const kept = new Set(keep(versions, floor, true, olderMayExist));
       for (const version of versions) assert.ok(version.revision <= floor || kept.has(version));
@@ -87,8 +87,8 @@ test('every version above the floor stays', () => {
   );
 });
 
-test('a row of a dropped replica goes wholly', () => {
-  fc.assert(
+test('a row of a dropped replica goes wholly', async () => {
+  await fc.assert(
     fc.property(row, fc.nat(LAST), (versions, floor) => assert.deepEqual(keep(versions, floor, false, true), [])),
   );
 });

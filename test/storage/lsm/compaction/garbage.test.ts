@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pickGarbage } from '../../../../src/storage/lsm/compaction/garbage.js';
 import { LATEST } from '../../../../src/storage/lsm/row-key.js';
 import type { TableFile } from '../../../../src/storage/lsm/version/table-file.js';
@@ -121,14 +121,14 @@ function rangeOf(tables: readonly TableFile[]): TableFile {
   return { ...sorted[0]!, largestRow: last.largestRow };
 }
 
-test('steps for garbage end: none is repeated without getting on', () => {
+test('steps for garbage end: none is repeated without getting on', async () => {
   const level = (file: number): fc.Arbitrary<TableFile[]> =>
     fc.uniqueArray(fc.nat(60), { maxLength: 12 }).map((cuts) => {
       const ends = cuts.sort((a, b) => a - b);
       return Array.from({ length: ends.length >> 1 }, (_, i) => tableOf(file + i, ends[2 * i]!, ends[2 * i + 1]!));
     });
   const kinds = fc.array(fc.constantFrom(CLEAN, OLD, FRESH, MUCH), { minLength: 60, maxLength: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(level(100), level(200), level(300), level(400), kinds, (l1, l2, l3, l4, garbage) => {
       let version: Version | null = versionOf([[], l1, l2, l3, l4]);
       const all = new Map(version.levels.flat().map((table, i) => [table.fileNumber, garbage[i % 60]!]));

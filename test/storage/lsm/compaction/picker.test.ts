@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import {
   backlogTables,
@@ -47,8 +47,8 @@ function covers(tables: readonly TableFile[]): { smallest: Uint8Array; largest: 
   return { smallest, largest };
 }
 
-test('Rule versions-move-together: a compaction takes every table of the output level that shares a row with its inputs', () => {
-  fc.assert(
+test('Rule versions-move-together: a compaction takes every table of the output level that shares a row with its inputs', async () => {
+  await fc.assert(
     fc.property(version, (v) => {
       const steps = v.levels
         .slice(0, 3)
@@ -66,8 +66,8 @@ test('Rule versions-move-together: a compaction takes every table of the output 
   );
 });
 
-test('Rule newest-table-first: a compaction of level 0 leaves no older table there', () => {
-  fc.assert(
+test('Rule newest-table-first: a compaction of level 0 leaves no older table there', async () => {
+  await fc.assert(
     fc.property(version, (v) => {
       const picked = pickCompaction(v, LIMITS);
       if (picked?.level === 0) assert.deepEqual(picked.inputs, v.levels[0]);
@@ -75,8 +75,8 @@ test('Rule newest-table-first: a compaction of level 0 leaves no older table the
   );
 });
 
-test('with little disk space only what surely fits is picked: of level 0 as many of the oldest tables as there is space for', () => {
-  fc.assert(
+test('with little disk space only what surely fits is picked: of level 0 as many of the oldest tables as there is space for', async () => {
+  await fc.assert(
     fc.property(version, fc.nat(20_000), (v, spaceBytes) => {
       const picked = pickCompaction(v, LIMITS, spaceBytes);
       if (picked === null) return;
@@ -122,8 +122,8 @@ test('a full level 0 goes down in small steps when there is space for two tables
   }
 });
 
-test('a trivial move leads to a sound version', () => {
-  fc.assert(
+test('a trivial move leads to a sound version', async () => {
+  await fc.assert(
     fc.property(version, (v) => {
       const picked = pickCompaction(v, LIMITS);
       if (picked === null || !picked.trivialMove) return;
@@ -137,8 +137,8 @@ test('a trivial move leads to a sound version', () => {
   );
 });
 
-test('something is picked exactly when a level is at its limit, and the fullest level goes first', () => {
-  fc.assert(
+test('something is picked exactly when a level is at its limit, and the fullest level goes first', async () => {
+  await fc.assert(
     fc.property(version, (v) => {
       const scores = Array.from({ length: MAX_LEVELS - 1 }, (_, level) => levelScore(v, level, LIMITS));
       const picked = pickCompaction(v, LIMITS);
@@ -148,8 +148,8 @@ test('something is picked exactly when a level is at its limit, and the fullest 
   );
 });
 
-test('the same version gives the same compaction', () => {
-  fc.assert(
+test('the same version gives the same compaction', async () => {
+  await fc.assert(
     fc.property(version, (v) => {
       assert.deepEqual(pickCompaction(v, LIMITS), pickCompaction(structuredClone(v), LIMITS));
     }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import type { Revision } from '../../../../src/base/times.js';
 import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
@@ -58,7 +58,7 @@ function levelCursor(
 
 test('a table cursor walks like an array, also when blocks are missing at any time', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       entries,
       smallBlocks,
       calls(),
@@ -75,7 +75,7 @@ test('a table cursor walks like an array, also when blocks are missing at any ti
 
 test('a level cursor walks tables one behind the other like one array', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.oneof(entries, fc.constant([])),
       fc.integer({ min: 1, max: 6 }),
       smallBlocks,
@@ -94,7 +94,7 @@ test('a level cursor walks tables one behind the other like one array', async ()
 
 /** Entries spread over sources; some stand in several, as after a replay. */
 const spread = fc
-  .tuple(entries, fc.integer({ min: 1, max: 5 }), fc.infiniteStream(fc.nat()))
+  .tuple(entries, fc.integer({ min: 1, max: 5 }), fc.iterator(fc.nat(), { minLength: Infinity }))
   .map(([sorted, sourceCount, stream]) => {
     const sources: Entry[][] = Array.from({ length: sourceCount }, () => []);
     for (const entry of sorted) {
@@ -110,7 +110,7 @@ const spread = fc
 
 test('Rule newest-table-first: a merging cursor gives each entry once, in order, forward and back, whichever children are blocked', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       spread,
       smallBlocks,
       calls(),
@@ -162,7 +162,7 @@ function budgetOf(seed: number): { stepsPerTurn?: number } {
 
 test('Rule old-versions-stay-covered: a visible cursor shows of each row the newest version at its revision and never uncovers an older one', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       entries,
       smallBlocks,
       calls(),
@@ -185,7 +185,7 @@ test('Rule old-versions-stay-covered: a visible cursor shows of each row the new
 
 test('a visible cursor over a merge of many sources keeps its position while any of them is blocked', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       spread,
       smallBlocks,
       calls(),
@@ -205,7 +205,7 @@ test('a visible cursor over a merge of many sources keeps its position while any
 
 test('an overlay shows a reader the same as a merge, whichever tables of its base are blocked', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       spread,
       smallBlocks,
       calls(),
@@ -240,7 +240,7 @@ const replicated = fc
     startKey: fc.oneof(fc.constant(new Uint8Array(0)), userKeys),
     endKey: fc.option(userKeys),
     runCount: fc.integer({ min: 1, max: 3 }),
-    picks: fc.infiniteStream(fc.nat()),
+    picks: fc.iterator(fc.nat(), { minLength: Infinity }),
   })
   .map(({ versions, replicaIds, startKey, endKey, runCount, picks }) => {
     const sorted = sortEntries(versions);
@@ -260,7 +260,7 @@ const replicated = fc
 
 test('a merge by user key gives the versions of all replicas within the bounds, in byte order without replicaId', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       replicated,
       smallBlocks,
       calls(userKeys),

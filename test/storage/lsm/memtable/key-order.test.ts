@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import { KeyOrder } from '../../../../src/storage/lsm/memtable/key-order.js';
@@ -22,7 +22,7 @@ function insert(memtable: Memtable, space: number, { key, revision, record }: En
 
 test('Rule key-orders-hide-nothing: the order of a memtable has each key of its spaces once, with the version that a reader needs', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       userVersions,
       bounds,
       fc.oneof(fc.constant(LATEST), revisions),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import { AT_HEIGHT } from '../../../../src/storage/lsm/memtable/layout.js';
@@ -166,8 +166,8 @@ function checkAll(memtable: Memtable, oracle: Oracle): void {
 
 const trueHash: Hash = (key) => xxHash32(key, 0, key.length);
 
-test('memtable: any mix of inserts, finds and cursor moves answers as a sorted array does', () => {
-  fc.assert(
+test('memtable: any mix of inserts, finds and cursor moves answers as a sorted array does', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 300, size: 'max' }), (steps) => {
       const memtable = Memtable.create(MIB);
       const oracle = runSteps(steps, memtable, trueHash);
@@ -177,11 +177,11 @@ test('memtable: any mix of inserts, finds and cursor moves answers as a sorted a
   );
 });
 
-test('memtable: keys with equal hashes stay different rows', () => {
+test('memtable: keys with equal hashes stay different rows', async () => {
   // -1 divided by the index's multiplier, modulo 2^32: its place is the last slot, so that probes wrap around.
   const lastSlot = 0xf174_d0af;
   const hash: Hash = (key) => (key[0]! > 0x61 ? lastSlot : 0);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200, size: 'max' }), (steps) => {
       const memtable = Memtable.create(MIB);
       checkAll(memtable, runSteps(steps, memtable, hash));
@@ -190,9 +190,9 @@ test('memtable: keys with equal hashes stay different rows', () => {
   );
 });
 
-test('memtable: an arena that runs full keeps what it took, and holds nothing of it after it is zeroed', () => {
+test('memtable: an arena that runs full keeps what it took, and holds nothing of it after it is zeroed', async () => {
   let memtable = Memtable.create(16 * 1024);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200, size: 'max' }), (steps) => {
       checkAll(memtable, runSteps(steps, memtable, trueHash));
       memtable.freeze();
@@ -224,8 +224,8 @@ function shapedKey(shape: string, number: number): Uint8Array {
   }
 }
 
-test('memtable: the tree stays sound and ordered for every shape and order of keys', () => {
-  fc.assert(
+test('memtable: the tree stays sound and ordered for every shape and order of keys', async () => {
+  await fc.assert(
     fc.property(keyShape, keyOrder, fc.integer({ min: 1, max: 3000 }), fc.integer(), (shape, order, count, seed) => {
       const memtable = Memtable.create(4 * MIB);
       const keys = Array.from({ length: count }, (_, i) => shapedKey(shape, i));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { writeUint32 } from '../../../../src/base/bytes.js';
 import { CorruptionError } from '../../../../src/base/errors.js';
 import { BlockEncoder, decodeBlock, locationChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
@@ -20,8 +20,8 @@ function seal(stored: Uint8Array, fileNumber: number, offset: number): Uint8Arra
   return stored;
 }
 
-test('what was encoded comes back, for any place beyond 4 GiB too', () => {
-  fc.assert(
+test('what was encoded comes back, for any place beyond 4 GiB too', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 1, maxLength: 300 }),
       fc.nat(400),
@@ -79,8 +79,8 @@ test('an unknown compression is refused', () => {
   assert.throws(() => decodeBlock(table, 0, seal(stored, 1, 0)), /known compression/);
 });
 
-test('Rule checksum-before-decompressing: random bytes under a good checksum never pass as a compressed block of another size', () => {
-  fc.assert(
+test('Rule checksum-before-decompressing: random bytes under a good checksum never pass as a compressed block of another size', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 5, maxLength: 80 }), fc.nat(2000), (payload, declared) => {
       const stored = new Uint8Array(payload.length + 9);
       writeUint32(stored, 0, declared);

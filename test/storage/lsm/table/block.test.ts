@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { CorruptionError } from '../../../../src/base/errors.js';
 import { Block } from '../../../../src/storage/lsm/table/block.js';
@@ -33,8 +33,8 @@ function text(entry: Entry | undefined): string {
 
 const intervals = fc.integer({ min: 1, max: 17 });
 
-test('a block cursor finds the entries on both sides of any target', () => {
-  fc.assert(
+test('a block cursor finds the entries on both sides of any target', async () => {
+  await fc.assert(
     fc.property(entries, intervals, fc.array(fc.tuple(rowKeys, revisions)), (sorted, interval, targets) => {
       const cursor = new BlockCursor();
       cursor.reset(build(sorted, interval));
@@ -51,8 +51,8 @@ test('a block cursor finds the entries on both sides of any target', () => {
   );
 });
 
-test('a block cursor may change its direction at every entry', () => {
-  fc.assert(
+test('a block cursor may change its direction at every entry', async () => {
+  await fc.assert(
     fc.property(entries, intervals, fc.array(fc.boolean(), { maxLength: 80 }), (sorted, interval, turns) => {
       const cursor = new BlockCursor();
       cursor.reset(build(sorted, interval));
@@ -72,8 +72,8 @@ test('a block cursor may change its direction at every entry', () => {
   );
 });
 
-test('a search that never rebuilds keys agrees with a plain one', () => {
-  fc.assert(
+test('a search that never rebuilds keys agrees with a plain one', async () => {
+  await fc.assert(
     fc.property(entries, intervals, fc.array(fc.tuple(rowKeys, revisions)), (sorted, interval, targets) => {
       const block = build(sorted, interval);
       const search = new BlockSearch();
@@ -93,8 +93,8 @@ test('a search that never rebuilds keys agrees with a plain one', () => {
   );
 });
 
-test('Rule checksum-before-decompressing: arbitrary bytes as a block give entries or a CorruptionError, never an endless walk', () => {
-  fc.assert(
+test('Rule checksum-before-decompressing: arbitrary bytes as a block give entries or a CorruptionError, never an endless walk', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), fc.integer({ min: 0, max: 4 }), (noise, restarts) => {
       const bytes = new Uint8Array(noise.length + restarts * 4 + 4);
       bytes.set(noise);

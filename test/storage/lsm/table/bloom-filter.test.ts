@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { xxHash32 } from '../../../../src/base/hash.js';
 import {
   addToBloomFilter,
@@ -16,8 +16,8 @@ function buildBloomFilter(hashes: Uint32Array, bitsPerRow: number): Uint8Array {
   return filter;
 }
 
-test('Rule filters-lose-no-key: a filter has no false negatives', () => {
-  fc.assert(
+test('Rule filters-lose-no-key: a filter has no false negatives', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(0xffff_ffff), { minLength: 1 }), fc.integer({ min: 1, max: 20 }), (hashes, bits) => {
       const filter = buildBloomFilter(Uint32Array.from(hashes), bits);
       for (const hash of hashes) assert.ok(mayContain(filter, hash));

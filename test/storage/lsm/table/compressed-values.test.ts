@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Prng } from '../../../../sim/prng.js';
 import { writeUint32 } from '../../../../src/base/bytes.js';
 import { CorruptionError } from '../../../../src/base/errors.js';
@@ -37,7 +37,7 @@ const compressionsOf = (rows: readonly Entry[], options = OPTIONS): number[] => 
   ...new Set(blocksOf(buildTable(rows, options).bytes).map(({ compression }) => compression)),
 ];
 
-test('readers get the same blocks and properties from a table, whether or not its values are compressed', () => {
+test('readers get the same blocks and properties from a table, whether or not its values are compressed', async () => {
   const prng = new Prng(1);
   const entry = fc.record({
     key: fc.nat(30).map((n) => makeRowKey(spaceOf(1, n < 28 ? USER_DATA : RETRIES), Buffer.from(`doc:${n}`))),
@@ -66,7 +66,7 @@ test('readers get the same blocks and properties from a table, whether or not it
     const sizes = { dataBytes: 0, sizeBytes: 0 };
     assert.deepEqual({ ...compressed.finished, ...sizes }, { ...plain.finished, ...sizes });
   });
-  fc.assert(property, { numRuns: RUNS, seed: 1 });
+  await fc.assert(property, { numRuns: RUNS, seed: 1 });
   assert.ok(valueBlocks > RUNS);
 });
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { writeUint32 } from '../../../../src/base/bytes.js';
 import { keyIdText, PLAIN, writeKeyId } from '../../../../src/base/key-id.js';
 import { Prng } from '../../../../sim/prng.js';
@@ -78,8 +78,8 @@ function withFooter(table: Uint8Array, version: number, keyId: number): Uint8Arr
   return bytes;
 }
 
-test('an encrypted table gives its entries back, to a scan and to point reads', () => {
-  fc.assert(
+test('an encrypted table gives its entries back, to a scan and to point reads', async () => {
+  await fc.assert(
     fc.property(entries, smallBlocks, (rows, options) => {
       const table = open(build(rows, options), directoryKeys(testKey(2), KEY));
       assert.equal(table.keyId, KEY.id);

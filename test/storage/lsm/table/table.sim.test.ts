@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Block } from '../../../../src/storage/lsm/table/block.js';
 import { compareBytes } from '../../../../src/base/bytes.js';
 import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
@@ -79,7 +79,7 @@ function describe(list: readonly Entry[]): string[] {
 
 test('a table finds the newest version at or below a revision, with blocks missing at any time', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       entries,
       smallBlocks,
       fc.array(fc.tuple(rowKeys, fc.oneof(revisions, fc.constant(LATEST))), { maxLength: 30 }),

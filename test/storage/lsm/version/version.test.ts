@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { AssertionFailure } from '../../../../src/base/assert.js';
 import { CorruptionError } from '../../../../src/base/errors.js';
 import { decodeEdit, encodeEdit } from '../../../../src/storage/lsm/version/edit-codec.js';
@@ -62,12 +62,14 @@ function plain(edit: VersionEdit): VersionEdit {
   return structuredClone(edit);
 }
 
-test('an edit is read back as it was written', () => {
-  fc.assert(fc.property(edit, (written) => assert.deepEqual(decodeEdit(encodeEdit(written), 'test'), plain(written))));
+test('an edit is read back as it was written', async () => {
+  await fc.assert(
+    fc.property(edit, (written) => assert.deepEqual(decodeEdit(encodeEdit(written), 'test'), plain(written))),
+  );
 });
 
-test('bytes that are no edit are refused as corruption, and nothing else happens', () => {
-  fc.assert(
+test('bytes that are no edit are refused as corruption, and nothing else happens', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {
         decodeEdit(bytes, 'test');

@@ -3,11 +3,6 @@ import { NO_BYTES } from '../../../../base/bytes.js';
 /** A smaller buffer is left to the garbage collector. */
 const MIN_FREED_BYTES = 256 << 10;
 
-/** Node.js 20 lacks this method. */
-interface Transferable {
-  transfer?(bytes: number): unknown;
-}
-
 /** Frees its large buffers at once, because one turn of the event loop can drop hundreds of megabytes of them. */
 export class GrowingBuffer {
   length = 0;
@@ -42,7 +37,7 @@ export class GrowingBuffer {
   }
 
   #replace(buffer: Uint8Array<ArrayBuffer>): void {
-    if (this.capacity >= MIN_FREED_BYTES) (this.#buffer.buffer as Transferable).transfer?.(0);
+    if (this.capacity >= MIN_FREED_BYTES) this.#buffer.buffer.transfer(0);
     this.#buffer = buffer;
   }
 }

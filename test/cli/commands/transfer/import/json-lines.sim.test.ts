@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseAnyLine, parseLine } from '../../../../../src/streams/backup/format/line-reader.js';
 import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.js';
 import { PlainLine } from '../../../../../src/cli/commands/transfer/plain-line.js';
@@ -67,7 +67,7 @@ async function read(chunks: readonly string[], given: Partial<ItemOptions>): Pro
 test('whole lines give the same items, errors and warnings as lines that arrive in parts', async () => {
   const plainLines = { whole: 0, inParts: 0 };
   const file = fc.array(fc.tuple(line, lineEnd), { maxLength: 8 }).map((lines) => lines.flat().join(''));
-  const property = fc.asyncProperty(file, options, async (text, given) => {
+  const property = fc.property(file, options, async (text, given) => {
     const whole = await read([text], given);
     const inParts = await read(text.split(/(?=[\r\n])/), given);
     assert.deepEqual(whole.found, inParts.found);
@@ -79,7 +79,7 @@ test('whole lines give the same items, errors and warnings as lines that arrive 
   assert.equal(plainLines.inParts, 0);
 });
 
-test('the reader of usual puts agrees with the reader of any line', () => {
+test('the reader of usual puts agrees with the reader of any line', async () => {
   const outcome = (parse: typeof parseLine, text: string): unknown => {
     try {
       return parse(Buffer.from(text));
@@ -87,7 +87,7 @@ test('the reader of usual puts agrees with the reader of any line', () => {
       return String(error);
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(put, damaged), (text) =>
       assert.deepEqual(outcome(parseLine, text), outcome(parseAnyLine, text)),
     ),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.js';
 import { keyBytesOf } from '../../../../../src/cli/commands/transfer/operation-sender.js';
 
@@ -108,7 +108,7 @@ function roundTrip<T>(
   write: (data: T) => readonly [Tree[], Stored[]],
   options: Partial<ItemOptions> = {},
 ): Promise<void> {
-  const property = fc.asyncProperty(data, saving, async (sample, how) => {
+  const property = fc.property(data, saving, async (sample, how) => {
     const [values, expected] = write(sample);
     assert.deepEqual(await read(fileOf(values, how), how.chunkBytes, options), expected);
   });
@@ -174,7 +174,7 @@ test('plain records get their keys, in lines and in an array', () => {
 
 test('an export, an array or an object that is cut off anywhere is refused', () => {
   const files = entries.chain((all) => fc.constantFrom<Tree[]>(exportOf(all), [all.map(itemOf)], [new Map(all)]));
-  const property = fc.asyncProperty(files, saving, fc.nat(), async (values, how, cut) => {
+  const property = fc.property(files, saving, fc.nat(), async (values, how, cut) => {
     const file = Buffer.from(values.map((value) => print(value, how.indent)).join('\n'));
     await assert.rejects(read(file.subarray(0, cut % file.length), how.chunkBytes), /cut off|expected UTF-8/);
   });

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { Readable } from 'node:stream';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readTable } from '../../../../../src/cli/commands/transfer/import/table.js';
 import { temporaryDirectory } from '../../../../integration/data-directory.js';
 import { runCli, type Ran } from '../../../run-cli.js';
@@ -134,7 +134,7 @@ test('any table is read back with its lines, however its bytes are cut', async (
     title: fc.constantFrom('', 'Prices, net; 2026'),
     chunkBytes: fc.integer({ min: 1, max: 40 }),
   });
-  const property = fc.asyncProperty(table, async ({ rows, delimiter, end, title, chunkBytes }) => {
+  const property = fc.property(table, async ({ rows, delimiter, end, title, chunkBytes }) => {
     const quoted = (cell: string): string =>
       cell.includes(delimiter) || /["\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
     let file = (title && title + end) + ['text', 'id', 'number'].join(delimiter);
