@@ -104,7 +104,7 @@ export class FileCheck {
 
   async #check(): Promise<Loss | null> {
     const { host, engine, logger } = this.#options;
-    const loss = (await this.#findInDirectories()) ?? (await this.#findInMetadata()) ?? (await this.#findInData());
+    const loss = (await this.#findInDirectories()) ?? (await this.#findInFiles());
     // The directory may belong to another process by now.
     if (loss !== null && loss.repair === undefined) void engine.splits.deferCompactions(2 * CHECK_INTERVAL_MS);
     if (isSameFile(loss, this.#loss) && isRepairable(loss) === isRepairable(this.#loss)) return loss;
@@ -127,6 +127,12 @@ export class FileCheck {
     return engine.damage.liveTables().length === 0
       ? { kind: 'path', path: tables, repair }
       : { kind: 'path', path: tables };
+  }
+
+  /** If the directory was replaced during the search, the file is not lost, and a repair would damage the other directory. */
+  async #findInFiles(): Promise<Loss | null> {
+    const loss = (await this.#findInMetadata()) ?? (await this.#findInData());
+    return loss === null ? null : ((await this.#findInDirectories()) ?? loss);
   }
 
   async #findInMetadata(): Promise<Loss | null> {

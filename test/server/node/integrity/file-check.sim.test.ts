@@ -81,6 +81,26 @@ test('rule lost-files-stop-writes: a node serves only reads while its directory 
   assert.equal((await sim.run(sim.put('after', '3'))).code, 'ok');
 });
 
+test('rule lost-files-stop-writes: a node repairs nothing in a directory that is replaced during a check', async () => {
+  let isInPlace = true;
+  let afterLook = (): void => {};
+  const isDirectoryInPlace = (): Promise<boolean> => Promise.resolve(isInPlace).finally(afterLook);
+  const sim = await filled({ isDirectoryInPlace });
+  const { disk } = sim.machine;
+  const segment = sim.node.log.segmentPaths.at(-1)!;
+  const before = disk.paths();
+  afterLook = () => {
+    afterLook = () => {};
+    const bytes = readFileSync(disk.blocking, segment);
+    disk.blocking.remove(segment);
+    writeNewFileSync(disk.blocking, segment, bytes);
+    isInPlace = false;
+  };
+  const [found] = await sim.run(sim.node.integrity.files.run());
+  assert.deepEqual(disk.paths().toSorted(), before.toSorted());
+  assert.match(found!.message, /LOCK was deleted, replaced or moved/);
+});
+
 test('rule lost-files-stop-writes: a check that fails or hangs stops no write', async () => {
   for (const outcome of [() => Promise.reject(new Error('EMFILE')), () => new Promise<boolean>(() => {})]) {
     const sim = await filled({ isDirectoryInPlace: outcome });
