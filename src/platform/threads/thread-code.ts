@@ -2,7 +2,6 @@
 // whose code must not touch this node's data. So a node reads the code of all its threads when it starts.
 
 import { accessSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 import { Worker } from 'node:worker_threads';
@@ -21,9 +20,6 @@ export function readThreadCode(name: string): ThreadFactory {
 export function readPoolCode(): { readonly workerUrl: URL; readonly code: string } {
   const workerUrl = bundleUrl('pool-entry');
   accessSync(workerUrl);
-  // Node.js caches its first read of a package.json, even a failed one. If the first pool did that read while npm
-  // unpacks the package, no pool could ever start.
-  createRequire(import.meta.url).resolve('piscina');
   return { workerUrl, code: readBundle('lsm-worker') };
 }
 
