@@ -35,8 +35,10 @@ export const DUCKDB = '@duckdb/node-api';
 export const ONNX_RUNTIME = 'onnxruntime-web';
 /** Only the test of the OpenAPI description needs them. oazapfts brings its own TypeScript compiler. */
 export const CLIENT_GENERATORS = ['oazapfts', 'openapi-typescript', 'openapi-fetch'];
+/** Only the container image, and the tests on its Node.js, can load this build. */
+const UWS = 'uWebSockets.js';
 /** `npm ci` installs them. `prepare` installs one only when it is asked to, and keeps it from then on. */
-const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME, ...CLIENT_GENERATORS];
+const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME, UWS, ...CLIENT_GENERATORS];
 const LOOK_MS = 100;
 const LONGEST_MS = 600_000;
 
