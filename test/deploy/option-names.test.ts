@@ -67,7 +67,7 @@ test('every option that pages for operators and deploy/ mention by its flag exis
 });
 
 interface ComposeService {
-  readonly environment: Readonly<Record<string, string>>;
+  readonly environment: Readonly<Record<string, string | null>>;
   readonly volumes: readonly string[];
   readonly logging?: { readonly options: Readonly<Record<string, string>> };
   readonly user?: string;
@@ -86,8 +86,10 @@ for (const [file, isInsecure] of [
         'backup:/backup',
         ...(isInsecure ? [] : [`tls-${name}:/tls:ro`, '${KEYS_VOLUME:-keys}:/keys:ro']),
       ]);
+      // Compose leaves out a variable without a value, unless the shell sets it.
+      const set = Object.entries(environment).filter(([, value]) => value !== null);
       // As the Dockerfile has it.
-      return loadConfig({ flags: {}, environment: { CAIRN_HOST: '0.0.0.0', ...environment } });
+      return loadConfig({ flags: {}, environment: { CAIRN_HOST: '0.0.0.0', ...Object.fromEntries(set) } });
     });
     const [first] = configs;
     for (const [i, { nodeId, discover, peerPort, insecure }] of configs.entries()) {

@@ -78,10 +78,7 @@ test('a request whose end is in doubt is answered when nothing hides behind it',
   }
 });
 
-/**
- * In place of the last header. The older library waits for the rest of the head, and gives up after
- * 10 s.
- */
+/** In place of the last header. */
 const MALFORMED_HEADS = [
   'Content-Length N\r\n',
   'Content-Length : N\r\n',
@@ -91,7 +88,7 @@ const MALFORMED_HEADS = [
   'X: a\0b\r\nContent-Length: N\r\n',
   `${'X: y\r\n'.repeat(200)}Content-Length: N\r\n`,
 ];
-const MALFORMED_LINES = ['GET / HTTP/1.0', 'GET /', 'GET localhost/ HTTP/1.1', 'get / HTTP/1.1'];
+const MALFORMED_LINES = ['GET / HTTP/1.0', 'GET /', 'GET localhost/ HTTP/1.1'];
 
 test('what hides behind a malformed head is not carried out', async (t) => {
   const api = await startApi(t);

@@ -43,6 +43,10 @@ for (const [moved, valuesBefore] of [
     const small = Object.fromEntries(Array.from({ length: 10_000 }, (_, i) => [`small${i}`, i]));
     await call(agent, server.httpPort, 'POST', '/api/v1/kv/batch', JSON.stringify(small));
     for (let i = 0; i < valuesBefore; i++) await write(`large${i}`);
+    // A node without tables would create their folder again.
+    await until('a table is written', async () =>
+      /^cairn_flushes_total [1-9]/m.test((await call(agent, server.managementPort, 'GET', '/metrics')).body),
+    );
 
     renameSync(join(directory, moved), elsewhere);
     const writes = Promise.allSettled(['a', 'b', 'c', 'd'].map((name) => write(`large-${name}`)));
