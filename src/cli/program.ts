@@ -308,6 +308,13 @@ const NAMES = Object.values(COMMAND_GROUPS)
   .flat()
   .map(({ usage }) => usage.split(' ')[0]!);
 
+/** A surplus argument, or the value of an unknown option, may be a password. */
+function withoutRejectedValues(message: string): string {
+  return message
+    .replace(/^(error: too many arguments.*? but got \d+):.*/s, '$1.\n')
+    .replace(/^(error: unknown option '[^=']+)=.*'/s, "$1'");
+}
+
 /** Loads only the commands that are named: loading all of them takes longer than a `get`. */
 export async function buildProgram(commandLine: readonly string[], terminal: Terminal): Promise<Command> {
   const { version } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { version: string };
@@ -328,6 +335,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .configureOutput({
       writeOut: (text) => void terminal.stdout.write(text),
       writeErr: (text) => void terminal.stderr.write(text),
+      outputError: (text, write) => write(withoutRejectedValues(text)),
     })
     .addHelpText(
       'after',

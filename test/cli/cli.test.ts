@@ -340,3 +340,15 @@ test('an error in JSON mentions shell quoting only if the JSON is an argument', 
     assert.match((await cairn(port, [command, 'a'], Buffer.from('{name:Ann}'))).err, /is not JSON(?!.*single quotes)/);
   }
 });
+
+test('an error of usage repeats no rejected value, which may be a password', async () => {
+  for (const [words, expected] of [
+    [['user', 'password', 'bob', 'hunter2'], /^error: too many arguments for 'password'\. .* but got 2\.\n/],
+    [['user', 'password', 'bob', "--secret=a'b=hunter2"], /^error: unknown option '--secret'\n/],
+  ] as const) {
+    const { code, err } = await runCli([...words]);
+    assert.equal(code, 2);
+    assert.match(err, expected);
+    assert.doesNotMatch(err, /hunter2/);
+  }
+});
