@@ -19,9 +19,9 @@ export function chooseServer(wanted: 'auto' | 'uws' | 'node', find: () => UwsSea
   const { library, passedOver } = find();
   const also = passedOver === '' ? '' : `; ${passedOver}`;
   if (library === null) {
-    const missing = `no build of uWebSockets.js runs with Node.js ${process.versions.node} on this system (${system()})${also}`;
+    const missing = `no build of uWebSockets.js is installed for Node.js ${process.versions.node} on ${system()}${also}`;
     if (wanted === 'auto') return nodeServer(missing);
-    const remedy = 'Use --http-server auto, or install a release of uWebSockets.js that supports both';
+    const remedy = 'Use --http-server auto, or install a build as docs/operate/http-servers.md describes';
     throw new CairnError('configuration', `--http-server uws: ${missing}. ${remedy}`);
   }
   const why = wanted === 'uws' ? '--http-server uws asks for it' : 'it is the default where it loads';

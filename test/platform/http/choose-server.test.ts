@@ -19,7 +19,7 @@ test('auto takes uWebSockets.js unless no build runs', (t) => {
   const none = (): UwsSearch => ({ library: null, passedOver: '' });
   const current = (): UwsSearch => findUws([installed(t, 'uWebSockets.js', '20.67.0')]);
   for (const [wanted, find, expected] of [
-    ['auto', none, /^node:net .*: no build of uWebSockets\.js runs with Node\.js \d+/],
+    ['auto', none, /^node:net .*: no build of uWebSockets\.js is installed for Node\.js \d+/],
     ['auto', current, /^uWebSockets\.js 20\.67\.0: it is the default/],
     ['uws', current, /^uWebSockets\.js 20\.67\.0: --http-server uws/],
     ['node', current, /^node:net .*: --http-server node/],

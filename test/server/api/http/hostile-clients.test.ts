@@ -33,7 +33,7 @@ test('Content-Length together with Transfer-Encoding is refused and the connecti
     const request = `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${headers}\r\n\r\n0\r\n\r\n${GET_A}`;
     const { text, closed } = await rawExchange(fixture.port, [request]);
     assert.ok(closed);
-    // The older library closes without a word.
+    // uWebSockets.js may close without a response.
     assert.deepEqual(
       statuses(text).filter((status) => status !== '400'),
       [],
@@ -181,7 +181,7 @@ test('a body that says it is far over the limit is refused before it comes', asy
     const { text, closed } = await rawExchange(fixture.port, [`${head}${length}\r\n\r\n`, 'xxx'], (soFar) =>
       soFar.includes('too_large'),
     );
-    // The older library closes without a word at ten digits.
+    // uWebSockets.js may close without a response at ten digits.
     if (!closed || length.length < 10) assert.deepEqual(statuses(text), ['413']);
   }
   await stillServes(fixture);
