@@ -40,7 +40,7 @@ function packagesOf(files: readonly string[]): string[] {
   return [...new Set(names)].toSorted();
 }
 
-test('get loads the client and commander, nothing of the server', (t) => {
+test('get loads the client, and nothing of the server', (t) => {
   // Nobody listens on port 1: all modules are loaded before that is found.
   const files = loadedBy(t, ['get', 'a', '--endpoints', '127.0.0.1:1']);
   // From config/ come the names of variables alone, without the options of a node.
@@ -59,7 +59,7 @@ test('get loads the client and commander, nothing of the server', (t) => {
   ]);
   // protobufjs brings the small packages.
   const packages = packagesOf(files).filter((name) => !name.startsWith('@protobufjs/') && name !== 'long');
-  assert.deepEqual(packages, ['commander', 'protobufjs']);
+  assert.deepEqual(packages, ['protobufjs']);
   // Each new command can split a shared chunk of the bundle in two.
   assert.ok(files.length < 84, `${files.length} files: ${files.join(' ')}`);
 });
@@ -67,7 +67,7 @@ test('get loads the client and commander, nothing of the server', (t) => {
 test('the version and the list of commands load no command', (t) => {
   for (const flag of ['--version', '--help']) {
     const files = loadedBy(t, [flag]);
-    assert.deepEqual(packagesOf(files), ['commander']);
+    assert.deepEqual(packagesOf(files), []);
     assert.ok(files.length < 25, `${files.length} files: ${files.join(' ')}`);
   }
 });
