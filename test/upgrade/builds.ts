@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildCommit } from '../../bench/runner/commit-build.js';
@@ -12,6 +14,7 @@ const FIRST_VERSIONS = {
   feeds: 10,
   'encrypted-backups': 11,
   mirrors: 12,
+  'built-in-http-server': 12,
   etcd: 14,
   splits: 16,
   /** Today's build runs beside the release, and opens its directories without `--upgrade-data`. */
@@ -44,6 +47,13 @@ export async function buildOf(release: Release): Promise<Build> {
 
 export function hasFeature({ version }: Pick<Build, 'version'>, feature: keyof typeof FIRST_VERSIONS): boolean {
   return version !== null && version >= FIRST_VERSIONS[feature];
+}
+
+/** The first releases need uWebSockets.js, which loads on the Node.js that `.ci/run` installs for the image's tests. */
+export function nodeJsOf(build: Build): string {
+  const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
+  const ofImage = join(cache, 'cairn/tools/nodejs24-glibc2.39/bin/node');
+  return !hasFeature(build, 'built-in-http-server') && existsSync(ofImage) ? ofImage : process.execPath;
 }
 
 export function clientUrl(root: string): string {

@@ -7,7 +7,7 @@ import { Loopback } from '../../bench/runner/loopback.js';
 import type { CairnClient } from '../../src/client/index.js';
 import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
 import '../platform/backup/no-aws.js';
-import type { Build } from './builds.js';
+import { nodeJsOf, type Build } from './builds.js';
 
 const PORTS = ['http', 'management', 'client', 'peer'] as const;
 const MAX_NODES = 6;
@@ -103,7 +103,8 @@ export class Nodes {
 
   /** Starts nodes that may never get ready. */
   launch(build: Build, names: readonly string[], flags: readonly string[] = []): void {
-    for (const name of names) this.#running.set(name, this.#spawn([...this.#serve(build, name), ...flags]));
+    for (const name of names)
+      this.#running.set(name, this.#spawn(nodeJsOf(build), [...this.#serve(build, name), ...flags]));
   }
 
   untilAlive(name: string): Promise<void> {
@@ -181,17 +182,17 @@ export class Nodes {
 
   /** Runs Node.js to its end. */
   node(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Promise<Ended> {
-    const { launched, ended } = this.#spawn(args, variables, input);
+    const { launched, ended } = this.#spawn(process.execPath, args, variables, input);
     launched.killAfter(TIMEOUT_MS);
     return ended;
   }
 
-  #spawn(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Started {
+  #spawn(nodeJs: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Started {
     // The variables of whoever runs the tests could name a real cluster.
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CAIRN_'));
     const clock = this.clockShiftMs === 0 ? [] : [`--import=${SHIFTED_CLOCK.href}?ms=${this.clockShiftMs}`];
     const env = { ...Object.fromEntries(inherited), NO_COLOR: '1', ...variables };
-    const launched = new LaunchedProcess('node', process.execPath, [...clock, ...args], { env, input });
+    const launched = new LaunchedProcess('node', nodeJs, [...clock, ...args], { env, input });
     return { launched, ended: launched.collectOutput() };
   }
 
