@@ -25,6 +25,9 @@ if (!isSecondNpm && env.npm_config_global === 'true' && isCloneOfNpm) replaceGlo
 /**
  * Before npm 12, the second npm can inherit `--global`, and then links the clone into the global folder. The first one
  * would unpack through that link into the clone that it then removes, and report success.
+ *
+ * The link also replaces all dependencies that the first npm has unpacked so far. npm unpacks a package with
+ * `bundleDependencies` before its dependencies, so package.json lists one small package there.
  */
 function replaceGlobalLink() {
   const folder = path.join(env.npm_config_global_prefix, 'lib/node_modules', env.npm_package_name);

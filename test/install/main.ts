@@ -144,7 +144,7 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
 
   test('with the settings of a clone, npm install runs no script of a dependency and builds nothing', async (t) => {
     const cloned = await clone(t);
-    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies');
+    await npm(cloned, 'pkg', 'delete', 'dependencies', 'devDependencies', 'bundleDependencies');
     await npm(cloned, 'pkg', 'set', 'dependencies.classic-level=*');
     const output = await npm(cloned, 'install', '--foreground-scripts');
     assert.ok(fs.existsSync(path.join(cloned, 'node_modules/classic-level/binding.gyp')));
