@@ -3,9 +3,12 @@
 
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
+import { requireNative } from '../../base/native-module.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { machineLimits } from '../process/machine-limits.js';
 
+/** The checksum is computed on the main thread, where `zlib.crc32` would take over three times as long. */
+const { crc32 } = requireNative('@node-rs/crc32') as typeof import('@node-rs/crc32');
 const deflateRaw = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.deflateRaw);
 
 const PIECE_BYTES = 2 << 20;
@@ -43,7 +46,7 @@ export async function gzipInParallel(bytes: Uint8Array): Promise<Uint8Array> {
     appended = Promise.all([threads.run(() => deflateRaw(pieceAt(i), options)), appended]).then(([packed]) => {
       output.set(packed, length);
       length += packed.length;
-      crc = zlib.crc32(pieceAt(i), crc);
+      crc = crc32(pieceAt(i), crc);
     });
   }
   await appended;
