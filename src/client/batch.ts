@@ -5,10 +5,11 @@ import { covers } from '../base/key-ranges.js';
 import { nameKey } from '../base/chosen-names.js';
 import { xxHash32 } from '../base/hash.js';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
-import { encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
+import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
+import { BatchAttempts } from './batch-attempts.js';
 import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.js';
-import { BatchError, ClientError, DeadlineError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
-import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
+import { BatchError, ClientError, invalid, withNameOf } from './errors.js';
+import { NO_BYTES, batchFields, checkKeyCount, listOf, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
 import type { VersionsOf } from './pending-writes.js';
 import type { Channels } from './connection/pool.js';
@@ -22,9 +23,19 @@ import type { OrderedWrite } from './write-order.js';
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
-  isDeletion(operation: Operation): boolean;
+  readonly isDeletion: (operation: Operation) => boolean;
   routeTo(calls: Calls, operation: Operation): Channels;
   encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
+}
+
+/** Who sends an operation again that a node has not executed, as when the node is overloaded. */
+export type RetriedBy = 'client' | 'caller';
+
+/** What all parts of a batch have in common. */
+interface Batch<Operation> {
+  readonly calls: Calls;
+  readonly form: Form<Operation>;
+  readonly retriedBy: RetriedBy;
 }
 
 /** The operations that go to one node. */
@@ -53,13 +64,16 @@ export function sendBatch(
   calls: Calls,
   operations: readonly BatchOperation[],
   options: BatchOptions,
+  retriedBy: RetriedBy,
 ): Promise<BatchResult[]> {
   checkMembers(options, CALL_OPTIONS.batch, 'options');
   const fields = listOf(operations, 'operations').map((operation, i) => batchFields(operation, `operations[${i}]`));
   refuseDuplicate(fields.map((each) => FIELDS.keyOf(each)));
   if (options.atomic === true && fields.length > 0) return sendAtomic(calls, fields, options);
   const puts = plainPuts(fields);
-  return puts === null ? send(calls, FIELDS, fields, options) : send(calls, SPANS, puts, options);
+  return puts === null
+    ? send({ calls, form: FIELDS, retriedBy }, fields, options)
+    : send({ calls, form: SPANS, retriedBy }, puts, options);
 }
 
 export function throwIfFailed(results: BatchResult[]): BatchSuccess[] {
@@ -78,15 +92,15 @@ export function throwIfFailed(results: BatchResult[]): BatchSuccess[] {
 }
 
 export function sendPuts(calls: Calls, puts: readonly PutSpans[]): Promise<BatchResult[]> {
-  return send(calls, SPANS, puts, NO_OPTIONS);
+  return send({ calls, form: SPANS, retriedBy: 'caller' }, puts, NO_OPTIONS);
 }
 
 function send<Operation>(
-  calls: Calls,
-  form: Form<Operation>,
+  batch: Batch<Operation>,
   operations: readonly Operation[],
   options: CallOptions,
 ): Promise<BatchResult[]> {
+  const { calls, form } = batch;
   const parts = new Map<Channels, number[]>();
   for (let i = 0; i < operations.length; i++) {
     const route = form.routeTo(calls, operations[i]!);
@@ -96,9 +110,9 @@ function send<Operation>(
   }
   if (parts.size <= 1 || calls.isClosed) {
     const route = parts.keys().next().value ?? calls.pool;
-    return sendPart(calls, form, partOf(calls, form, operations, route), options);
+    return sendPart(batch, partOf(batch, operations, route), options);
   }
-  const sending = sendParts(calls, form, operations, parts, copyOptions(options, CALL_OPTIONS.call));
+  const sending = sendParts(batch, operations, parts, copyOptions(options, CALL_OPTIONS.call));
   return calls.whileUnderWay(sending, versionsOfBatch(form, operations));
 }
 
@@ -114,8 +128,7 @@ function versionsOfBatch<Operation>(
 }
 
 function partOf<Operation>(
-  calls: Calls,
-  form: Form<Operation>,
+  { calls, form }: Batch<Operation>,
   operations: readonly Operation[],
   route: Channels,
 ): Part<Operation> {
@@ -124,16 +137,16 @@ function partOf<Operation>(
 
 /** Sends each leader its part. `routes` maps each route to the positions of its operations. */
 async function sendParts<Operation>(
-  calls: Calls,
-  form: Form<Operation>,
+  batch: Batch<Operation>,
   operations: readonly Operation[],
   routes: ReadonlyMap<Channels, readonly number[]>,
   given: CallOptions,
 ): Promise<BatchResult[]> {
+  const { calls, form } = batch;
   // The parts take their places before the rights are read, so that no later write passes them.
   const parts = Array.from(routes, ([route, positions]) => {
     const own = positions.map((i) => operations[i]!);
-    return { positions, ...partOf(calls, form, own, route) };
+    return { positions, ...partOf(batch, own, route) };
   });
   try {
     let options = given;
@@ -145,13 +158,13 @@ async function sendParts<Operation>(
       options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
       // If a key is forbidden, a single node must reject the whole batch. Other nodes would write their parts.
       const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
-      if (!mayWriteAll) return await sendPart(calls, form, { operations, route: asked }, options, true);
+      if (!mayWriteAll) return await sendPart(batch, { operations, route: asked }, options, true);
     }
     const results: BatchResult[] = [];
     await Promise.all(
       parts.map(async (part) => {
         // Other parts may have succeeded, so the results tell which part has failed.
-        const answers = await sendPart(calls, form, part, options, true).catch((error: unknown): BatchResult[] => {
+        const answers = await sendPart(batch, part, options, true).catch((error: unknown): BatchResult[] => {
           if (!(error instanceof ClientError)) throw error;
           return part.positions.map(() => ({ error }));
         });
@@ -174,39 +187,23 @@ async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOpt
 }
 
 function sendPart<Operation>(
-  calls: Calls,
-  form: Form<Operation>,
+  { calls, form, retriedBy }: Batch<Operation>,
   { operations, route, place }: Part<Operation>,
   options: CallOptions,
   isPartOfCall = false,
 ): Promise<BatchResult[]> {
-  /** A result that no retry can change stays, even if its partition fails the retry of the batch. */
-  const settled: BatchResult[] = [];
+  const attempts = new BatchAttempts(operations, form.isDeletion);
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
     place,
     ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
+    ...(retriedBy === 'client' && { narrow: (results) => attempts.narrow(results) }),
     check: () => checkKeyCount(operations.length),
-    encode: (id, session) => form.encode(id, operations, session),
-    decode: (response, isUncertain, isRecorded) =>
-      (wanted(response.batch, response).results ?? []).map(({ error: fields, revision, deleted }, i) => {
-        if (fields) {
-          const error = clientError(errorFromWire(fields));
-          return settled[i] ?? { error: isUncertain ? asUncertain(error) : error };
-        }
-        const result = { revision: revision ?? 0, deleted: deleted ?? false };
-        if (isRecorded || result.deleted || !form.isDeletion(operations[i]!)) return (settled[i] = result);
-        // The deletion of an absent key leaves no record, so its retry may still delete a later value.
-        return settled[i] ?? (isUncertain ? { error: unsettledDeletion() } : result);
-      }),
+    encode: (id, session) => form.encode(id, attempts.operations, session),
+    decode: (response, isUncertain, isRecorded) => attempts.decode(response, isUncertain, isRecorded),
     errorsIn: (results) => results.filter(({ error }) => error !== undefined).map(({ error }) => error!),
   };
   return calls.unary(options, route, request, isPartOfCall);
-}
-
-function unsettledDeletion(): ClientError {
-  const message = 'the key was absent, but a retry of the batch has no response yet, and may still delete the key';
-  return new DeadlineError('deadline_exceeded', message, 'unknown');
 }
 
 /** Null unless all operations are puts of JSON without expiry. */

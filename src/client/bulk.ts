@@ -54,9 +54,12 @@ export function demandRevision(client: BinaryClient, revision: number): void {
   CALLS_OF.get(client)!.consistency.demand(revision);
 }
 
-/** Works like `batch`, but resolves even if operations have failed, with their errors among the results. */
+/**
+ * Works like `batch`, but resolves even if operations have failed, with their errors among the results. The caller retries
+ * the operations that were not executed, because an import waits for longer than the deadline of a call.
+ */
 export async function tryBatch(client: BinaryClient, operations: readonly BatchOperation[]): Promise<BatchResult[]> {
-  return sendBatch(CALLS_OF.get(client)!, operations, NO_OPTIONS);
+  return sendBatch(CALLS_OF.get(client)!, operations, NO_OPTIONS, 'caller');
 }
 
 /** Works like `tryBatch`. The values must be JSON, and the keys must differ. */

@@ -377,7 +377,7 @@ export class BinaryClient {
    * await cairn.batch([{ put: 'a', value: 1 }, { delete: 'b' }]);
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchSuccess[]> {
-    return throwIfFailed(await sendBatch(this.#calls, operations, options));
+    return throwIfFailed(await sendBatch(this.#calls, operations, options, 'client'));
   }
 
   /**

@@ -54,6 +54,11 @@ export interface UnaryRequest<T> {
   readonly check?: ((channel: Channel) => void) | undefined;
   /** The errors of those parts of the request that have failed, if a response can report that. */
   readonly errorsIn?: (value: T) => readonly ClientError[];
+  /**
+   * Restricts later attempts to the parts of `value` that were not executed. Returns a function that gives the call's
+   * result if those attempts fail.
+   */
+  readonly narrow?: (value: T) => (error: ClientError) => T;
   /** Gets the error response to each attempt, also if the call is retried. */
   readonly onError?: (error: ClientError) => void;
 }
@@ -109,8 +114,8 @@ export class UnaryCall<T> implements Call, Expiring {
   #silentResult: { readonly value: T } | null = null;
   /** A retry has an unknown outcome too. It may have written, although the first attempt reports that it has not. */
   #hasUncertainRetry = false;
-  /** The last response in which a part had an unknown outcome. It is the result if no retry gets a better one. */
-  #partial: { readonly response: ResponseFields; readonly isRecorded: boolean } | null = null;
+  /** Set after a response in which a part has failed. It gives the result if no retry gets a better response. */
+  #partial: ((error: ClientError) => T) | null = null;
 
   /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
@@ -165,8 +170,9 @@ export class UnaryCall<T> implements Call, Expiring {
       else if (error.extra['wasAnswered'] === true) this.#wasExecuted(error);
       else this.#fail(error);
     } else {
-      const unknown = this.#decode(response, true, this.#isUncertain);
-      if (unknown !== undefined) this.#retryUncertain(unknown);
+      const error = this.#decode(response, true, this.#isUncertain);
+      if (error?.outcome === 'not_executed') this.#refused(error, channel);
+      else if (error !== undefined) this.#retryUncertain(error);
     }
   }
 
@@ -177,8 +183,8 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   /**
-   * `isFinal`: no other attempt can change anything any more. Returns the error of a part whose outcome a retry may
-   * find out. The call then goes on.
+   * `isFinal`: no other attempt can change anything any more. Returns the error of a part that a retry may execute,
+   * or whose outcome a retry may find out. The call then goes on.
    */
   #decode(response: ResponseFields, isFinal: boolean, isRecorded: boolean): ClientError | undefined {
     let value: T;
@@ -189,11 +195,33 @@ export class UnaryCall<T> implements Call, Expiring {
       return undefined;
     }
     const mayRetry = this.isRepeatable && this.#resultNotKept === null;
-    const unknown = mayRetry ? this.#request.errorsIn?.(value).find(mayHelpToRepeat) : undefined;
-    if (unknown !== undefined) this.#partial = { response, isRecorded };
-    else if (isFinal) this.#succeed(value);
+    const errors = mayRetry ? this.#request.errorsIn?.(value) : undefined;
+    const error = errors?.length ? this.#prepareRetry(errors, value, response, isRecorded) : undefined;
+    if (error !== undefined) return error;
+    if (isFinal) this.#succeed(value);
     else this.#silentResult = { value };
-    return unknown;
+    return undefined;
+  }
+
+  /** Returns the error of a part that needs a retry, if there is such a part. */
+  #prepareRetry(
+    errors: readonly ClientError[],
+    value: T,
+    response: ResponseFields,
+    isRecorded: boolean,
+  ): ClientError | undefined {
+    const unknown = errors.find(mayHelpToRepeat);
+    if (unknown !== undefined) {
+      this.#partial = () => this.#request.decode(response, true, isRecorded);
+      return unknown;
+    }
+    const { narrow } = this.#request;
+    const rejection = errors.find(({ outcome }) => outcome === 'not_executed');
+    if (rejection === undefined || narrow === undefined || this.#isUncertain) return undefined;
+    this.#partial = narrow(value);
+    // The remaining parts are a new write. Under the old name, they could meet the records of the other parts.
+    this.#slot!.sequence++;
+    return rejection;
   }
 
   #succeed(value: T): void {
@@ -372,10 +400,10 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #fail(reason: unknown): void {
     if (this.#settled) return;
-    if (this.#partial !== null && reason instanceof ClientError)
-      return this.#succeed(this.#request.decode(this.#partial.response, true, this.#partial.isRecorded));
+    const error = this.#isUncertain ? asUncertain(reason) : reason;
+    if (this.#partial !== null && error instanceof ClientError) return this.#succeed(this.#partial(error));
     this.#settle();
-    this.#reject(this.#isUncertain ? asUncertain(reason) : reason);
+    this.#reject(error);
   }
 
   #settle(): void {

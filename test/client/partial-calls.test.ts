@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { tryBatch } from '../../src/client/bulk.js';
-import type { ClientError } from '../../src/client/errors.js';
+import type { BatchError, ClientError } from '../../src/client/errors.js';
 import type { ResponseFields } from '../../src/encoding/codec/client-protocol.js';
 import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.js';
 
@@ -87,6 +87,65 @@ test('the operations of a batch that have succeeded keep their results if the re
   assert.deepEqual(await batchAfter([partial, overloaded], 2), [5, 'unknown', 2]);
   const swapped = { batch: { results: [{ error: overloaded.error! }, { revision: 6 }] } };
   assert.deepEqual(await batchAfter([partial, swapped], 2), [5, 6, 2]);
+});
+
+const OVERLOADED = { error: errorResponse('overloaded').error! };
+const TOO_LARGE = { error: errorResponse('too_large').error! };
+
+function resultsOf(...results: object[]): ResponseFields {
+  return { batch: { results } };
+}
+
+/** Puts a and b, and deletes c. The last response is repeated. A request is listed as its sequence and its keys. */
+async function retriedBatch(responses: ResponseFields[], options: object = {}) {
+  const cluster = new ScriptedCluster(options);
+  const requests: string[] = [];
+  cluster.respond = ({ batch, session }) => {
+    if (!batch) return undefined;
+    const keys = batch.operations!.map((each) => Buffer.from((each.put ?? each.delete)!.key!).toString());
+    requests.push(`${session!.sequence} ${keys.join('')}`);
+    return responses.length > 1 ? responses.shift() : responses[0];
+  };
+  const batch = cluster.client.batch([{ put: 'a', value: 1 }, { put: 'b', value: 1 }, { delete: 'c' }]);
+  const results = await cluster.scheduler.run(batch.catch((error: BatchError) => error.results));
+  return { results: results.map((result) => (result.error ? result.error.outcome : result.revision)), requests };
+}
+
+test('rule rejected-operations-are-retried: only the rejected operations are sent again, as a new write', async () => {
+  const responses = [
+    resultsOf(OVERLOADED, OVERLOADED, { revision: 4 }),
+    errorResponse('overloaded'),
+    resultsOf({ revision: 5 }, OVERLOADED),
+    resultsOf({ revision: 6 }),
+  ];
+  assert.deepEqual(await retriedBatch(responses), { results: [5, 6, 4], requests: ['1 abc', '2 ab', '2 ab', '3 b'] });
+});
+
+test('a refused operation keeps its error while another operation is retried', async () => {
+  const responses = [resultsOf(TOO_LARGE, OVERLOADED, { revision: 4 }), resultsOf({ revision: 5 })];
+  assert.deepEqual(await retriedBatch(responses), { results: ['refused', 5, 4], requests: ['1 abc', '2 b'] });
+});
+
+test('an operation that is rejected until the deadline or the last attempt was not executed', async () => {
+  const responses = () => [resultsOf({ revision: 4 }, OVERLOADED, { revision: 4 }), resultsOf(OVERLOADED)];
+  for (const options of [{ deadlineMs: 5000 }, { maxAttempts: 1 }, { maxAttempts: 3 }])
+    assert.deepEqual((await retriedBatch(responses(), options)).results, [4, 'not_executed', 4]);
+});
+
+test('the retry of a rejected operation keeps its name once its outcome is unknown', async () => {
+  const first = resultsOf({ revision: 4 }, OVERLOADED, { revision: 4 });
+  assert.deepEqual(await retriedBatch([first, resultsOf(UNKNOWN), resultsOf(OVERLOADED), resultsOf({ revision: 5 })]), {
+    results: [4, 5, 4],
+    requests: ['1 abc', '2 b', '2 b', '2 b'],
+  });
+  const lost = errorResponse('deadline_exceeded', { outcome: 'unknown' });
+  const { results } = await retriedBatch([first, lost, errorResponse('overloaded')], { maxAttempts: 3 });
+  assert.deepEqual(results, [4, 'unknown', 4]);
+});
+
+test('a retry whose response lacks results leaves its operations unknown', async () => {
+  const responses = [resultsOf({ revision: 4 }, OVERLOADED, { revision: 4 }), resultsOf()];
+  assert.deepEqual((await retriedBatch(responses)).results, [4, 'unknown', 4]);
 });
 
 test('the deletion of an absent key has an unknown outcome until a retry of its batch has settled it', async () => {

@@ -233,7 +233,7 @@ export class OperationSender {
  */
 function isRetryable({ code, message, outcome, cause }: ClientError): boolean {
   if (outcome !== 'not_executed') return false;
-  // The client retries a failed request, but not the failed operations of a batch.
+  // The writer retries a failed request, but not the failed operations of a batch.
   if (message === DISCARDED_WRITE_MESSAGE) return true;
   return RETRYABLE.has(code) || (code === 'unavailable' && cause instanceof ClientError && RETRYABLE.has(cause.code));
 }
