@@ -43,8 +43,6 @@ interface Choice extends Pick<PricedPlan, 'path' | 'union'> {
 
 export class IndexPlanner implements Planner {
   readonly #options: IndexPlannerOptions;
-  /** Saves the read on this node from deriving the access path again. */
-  readonly #paths = new WeakMap<IndexPlan, AccessPath>();
 
   constructor(options: IndexPlannerOptions) {
     this.#options = options;
@@ -56,7 +54,6 @@ export class IndexPlanner implements Planner {
 
   #planToRead(choice: Choice, planning: Planning): Plan {
     const plan = planOf(choice, planning);
-    if (choice.path !== null) this.#paths.set(plan.index!, choice.path);
     const isShared = pathsOf(choice).some(({ meetsOtherKeys }) => meetsOtherKeys);
     return isShared && planning.request.index === null ? { ...plan, isTentative: true } : plan;
   }
@@ -102,7 +99,7 @@ export class IndexPlanner implements Planner {
 
   open(index: IndexPlan, read: PlanRead): Candidates {
     if (index.union !== undefined) return new UnionCandidates(this.#options, index.union, read);
-    return new IndexCandidates(this.#options, index, read, this.#paths.get(index) ?? null);
+    return new IndexCandidates(this.#options, index, read, index instanceof LocalIndexPlan ? index.path : null);
   }
 
   async #chooseOrRefuse(planning: Planning): Promise<Choice> {
@@ -216,11 +213,27 @@ function pathsOf({ path, union }: PricedPlan | Choice): readonly AccessPath[] {
   return union?.paths ?? (path === null ? [] : [path]);
 }
 
+/** Saves the read on this node from deriving the access path again. The JSON for other nodes has no access path. */
+class LocalIndexPlan implements IndexPlan {
+  readonly name: string;
+  readonly id: number;
+  readonly #path: AccessPath;
+
+  constructor(path: AccessPath) {
+    this.name = path.index.name;
+    this.id = path.index.id;
+    this.#path = path;
+  }
+
+  get path(): AccessPath {
+    return this.#path;
+  }
+}
+
 function planOf({ path, union }: Choice, { order }: Planning): Plan {
   if (union !== undefined) return unionPlanOf(union);
   if (path === null) return scanPlanOf(order ?? []);
-  const { name, id } = path.index;
-  return { index: { name, id }, order: path.order, sortsInMemory: path.ordering !== 'whole' };
+  return { index: new LocalIndexPlan(path), order: path.order, sortsInMemory: path.ordering !== 'whole' };
 }
 
 function unionPlanOf({ conjunct, paths }: Union): Plan {

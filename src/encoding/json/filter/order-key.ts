@@ -93,7 +93,7 @@ export function operandKey(operand: Operand): Uint8Array {
 /** The offset after the ascending key that begins at `at`. */
 export function orderKeyEnd(key: Uint8Array, at: number): number {
   const tag = key[at];
-  if (tag === STRING) return key.indexOf(0, at) + 1;
+  if (tag === STRING) return stringEnd(key, at);
   if (tag !== NEGATIVE && tag !== POSITIVE) return at + 1;
   const last = tag === NEGATIVE ? 0x0f : 0;
   let end = digitsStart(key, at);
@@ -110,6 +110,12 @@ export function isCut(key: Uint8Array, at = 0): boolean {
   if (tag === STRING) return orderKeyEnd(key, at) - at === MAX_ORDER_KEY_BYTES;
   if (tag !== NEGATIVE && tag !== POSITIVE) return false;
   return orderKeyEnd(key, at) - digitsStart(key, at) > MAX_ORDERED_LENGTH / 2;
+}
+
+/** Most indexed strings are short. This loop passes them in less time than a call of `indexOf` takes. */
+function stringEnd(key: Uint8Array, at: number): number {
+  for (let i = at + 1; i < key.length; i++) if (key[i] === 0) return i + 1;
+  return 0;
 }
 
 function digitsStart(key: Uint8Array, at: number): number {

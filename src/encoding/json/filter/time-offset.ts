@@ -30,7 +30,8 @@ export function zonedTimeOf(text: string): ZonedTime | null {
 
 /** Returns the problem and its remedy if the bound of a range is a time that does not sort among ISO times in UTC. */
 export function timeOffsetOf(bound: string): string | null {
-  const time = zonedTimeOf(bound);
+  // The usual bound is in UTC, and needs no conversion.
+  const time = /\dZ$/.test(bound) ? null : zonedTimeOf(bound);
   if (time === null || time.offset === 0) return null;
   const hasOffset = time.offset !== null;
   return (
