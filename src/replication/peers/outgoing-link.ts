@@ -342,10 +342,12 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #problemOf(size: number): CairnError | null {
     const { maxFrameBytes, maxRequests } = this.#host.limits;
     if (this.#socket === null) return notDelivered(this.nodeId, 'there is no connection');
-    if (size > maxFrameBytes / 2) {
+    // A retry cannot help a request that exceeds even the empty queue.
+    const maxBytes = Math.min(maxFrameBytes / 2, this.#bulkyLimit);
+    if (size > maxBytes) {
       return new CairnError(
         'too_large',
-        `the request is too large to send to another node: expected at most ${maxFrameBytes / 2} bytes, found ${size}`,
+        `the request is too large to send to another node: expected at most ${maxBytes} bytes, found ${size}`,
       );
     }
     const isFull = this.#requests.size >= maxRequests || size > this.#room(this.#bulkyLimit);

@@ -171,6 +171,14 @@ test('memory is bounded when a peer stands still: messages are dropped, requests
   await world.within(1000, () => b.indexesFrom('a').at(-1) === 1000);
 });
 
+test('a request that exceeds the empty queue is too large, so that its sender does not repeat it', async () => {
+  const world = new SimPeers(1);
+  const { a } = await pair(world, { limits: SMALL_QUEUES });
+  const echo = (bytes: number) => world.settle(a.transport.call(ECHO, 'b', Buffer.alloc(bytes), 5000));
+  await assert.rejects(echo(60 << 10), { code: 'too_large' });
+  assert.equal((await echo(50 << 10)).length, 50 << 10);
+});
+
 test('messages to a peer that stands still for good are dropped for ever, and none is queued', async () => {
   const world = new SimPeers(8);
   const { a } = await pair(world, { limits: SMALL_QUEUES });
