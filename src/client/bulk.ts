@@ -55,8 +55,8 @@ export function demandRevision(client: BinaryClient, revision: number): void {
 }
 
 /**
- * Works like `batch`, but resolves even if operations have failed, with their errors among the results. The caller retries
- * the operations that were not executed, because an import waits for longer than the deadline of a call.
+ * Works like `batch`, but resolves even if operations have failed, with their errors among the results. The caller
+ * retries the operations that were not executed, because an import waits for longer than the deadline of a call.
  */
 export async function tryBatch(client: BinaryClient, operations: readonly BatchOperation[]): Promise<BatchResult[]> {
   return sendBatch(CALLS_OF.get(client)!, operations, NO_OPTIONS, 'caller');

@@ -129,7 +129,7 @@ export class FileCheck {
       : { kind: 'path', path: tables };
   }
 
-  /** If the directory was replaced during the search, the file is not lost, and a repair would damage the other directory. */
+  /** If the directory was replaced during the search, the file is not lost, and a repair would damage the copy. */
   async #findInFiles(): Promise<Loss | null> {
     const loss = (await this.#findInMetadata()) ?? (await this.#findInData());
     return loss === null ? null : ((await this.#findInDirectories()) ?? loss);
