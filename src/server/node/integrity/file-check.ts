@@ -144,8 +144,8 @@ export class FileCheck {
   }
 
   async #findInData(): Promise<Loss | null> {
-    const { engine, log, replaceLog } = this.#options;
-    const missing = await engine.findMissingTables();
+    const { disk, engine, log, replaceLog } = this.#options;
+    const missing = await engine.findMissingTables(disk);
     const table = missing.find(({ fileNumber, isOpen }) => isOpen && !this.#damagedTables.has(fileNumber));
     if (table !== undefined)
       return { kind: 'path', path: table.path, repair: () => this.#restoreTable(table.fileNumber) };

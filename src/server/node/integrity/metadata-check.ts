@@ -90,7 +90,7 @@ export class MetadataCheck {
   }
 
   async #requireOwnFiles(): Promise<void> {
-    const [missing] = await this.#options.engine.findMissingTables();
+    const [missing] = await this.#options.engine.findMissingTables(this.#options.disk);
     await this.#requireOwnDirectory();
     if (missing !== undefined) throw new Error(`${missing.path} is missing`);
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../../sim/prng.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
+import { DiskError } from '../../../../src/ports/disk.js';
 import { readFileSync, writeNewFileSync } from '../../../../src/ports/file-io.js';
 import type { NodeOptions } from '../../../../src/server/node/node-options.js';
 import { SimNode } from '../sim-node.js';
@@ -99,6 +100,22 @@ test('rule lost-files-stop-writes: a node repairs nothing in a directory that is
   const [found] = await sim.run(sim.node.integrity.files.run());
   assert.deepEqual(disk.paths().toSorted(), before.toSorted());
   assert.match(found!.message, /LOCK was deleted, replaced or moved/);
+});
+
+test('rule lost-files-stop-writes: a node stops its writes if its folder of tables is moved during a check', async (t) => {
+  const sim = await filled();
+  const { disk, scheduler } = sim.machine;
+  const [list, exists] = [disk.list.bind(disk), disk.exists.bind(disk)];
+  let isMoved = false;
+  t.mock.method(disk, 'exists', (path: string) =>
+    isMoved && path.endsWith('/tables') ? Promise.resolve(false) : exists(path),
+  );
+  t.mock.method(disk, 'list', (path: string) => {
+    isMoved ||= path.endsWith('/tables');
+    return path.endsWith('/tables') ? Promise.reject(new DiskError('ENOENT', 'list', path)) : list(path);
+  });
+  await scheduler.runFor(5000);
+  assert.equal((await sim.run(sim.put('refused', '3'))).code, 'not_ready');
 });
 
 test('rule lost-files-stop-writes: a check that fails or hangs stops no write', async () => {
