@@ -4,7 +4,7 @@
 import { UsageError } from '../../../exit-code.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { PlainLine } from '../plain-line.js';
-import type { Item } from './format.js';
+import { positionText, type Item, type Source } from './format.js';
 import { SeenKeys } from './seen-keys.js';
 
 /** Reads all items of a file from its first line. */
@@ -15,14 +15,16 @@ export class ExpiredItems {
   readonly #written: SeenKeys | null;
   /** Most files have no expired item, so the keys of a file are collected only once there is one. */
   #readAgain: ReadAgain | null;
-  /** False if the keys of some earlier items are unknown. Then every expired item deletes its key. */
+  /** False if the keys of some earlier items are unknown. A skipped item then causes a warning. */
   #knowsAllKeys: boolean;
+  readonly #warn: Source['warn'];
 
   /** `readAgain` is null for a pipe. */
-  constructor(readAgain: ReadAgain | null, fromLine: number, mayRepeatKeys: boolean) {
+  constructor(readAgain: ReadAgain | null, fromLine: number, mayRepeatKeys: boolean, { warn }: Source) {
     this.#written = mayRepeatKeys ? new SeenKeys() : null;
     this.#readAgain = mayRepeatKeys ? readAgain : null;
     this.#knowsAllKeys = readAgain !== null || fromLine === 1;
+    this.#warn = warn;
   }
 
   /** Marks each expired item, or turns it into a deletion. Must see all items in their order. */
@@ -44,8 +46,15 @@ export class ExpiredItems {
   #resolveExpired(item: Item): Item {
     const key = keyOf(item);
     const written = this.#written;
-    const mayBeWritten = written !== null && (!this.#knowsAllKeys || written.isFull || written.has(key));
-    return mayBeWritten ? { ...item, operation: { delete: key } } : { ...item, isExpired: true };
+    if (written?.has(key) === true) return { ...item, operation: { delete: key } };
+    if (written !== null && (!this.#knowsAllKeys || written.isFull)) {
+      this.#warn(
+        'expired',
+        `${positionText(item)}: expired items are skipped, but not all earlier keys are known. If the input repeats ` +
+          'keys, which an export never does, an earlier value may remain. In `cairn batch`, expired items delete their keys',
+      );
+    }
+    return { ...item, isExpired: true };
   }
 
   async #collectKeysBefore(first: Item, pages: ReturnType<ReadAgain>, nowMs: number): Promise<void> {

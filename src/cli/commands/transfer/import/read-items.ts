@@ -73,7 +73,9 @@ export async function* readItems(
     const convert = extendedJsonStep(options, source);
     const readAgain = (): AsyncIterable<readonly Item[]> =>
       readItems(terminal, file, { ...options, fromLine: 1 }, { isQuiet: true, isVerbatim: true });
-    const expired = isVerbatim ? null : new ExpiredItems(isFile ? readAgain : null, options.fromLine, seen === null);
+    const expired = isVerbatim
+      ? null
+      : new ExpiredItems(isFile ? readAgain : null, options.fromLine, seen === null, source);
     for await (const read of format.read(source, options)) {
       const wanted = (Array.isArray(read) ? read : [read]).filter(({ number }) => number >= options.fromLine);
       const converted = convert === null ? wanted : wanted.map(convert);

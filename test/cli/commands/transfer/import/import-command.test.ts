@@ -296,10 +296,21 @@ test('an expired item wins over an item before --from-line', async (t) => {
   const file = path.join(temporaryDirectory(t), 'keys.ndjson');
   writeFileSync(file, text);
   assert.equal((await dryRun('', file, '--from-line', '2')).out, '{"delete":"a"}\n');
-  // The skipped keys of a pipe are unknown, as are those behind a mistake.
-  assert.equal((await dryRun(text, '--from-line', '2')).out, '{"delete":"a"}\n{"delete":"b"}\n');
-  writeFileSync(file, `{"k\n${text}`);
-  assert.equal((await dryRun('', file, '--from-line', '3')).out, '{"delete":"a"}\n{"delete":"b"}\n');
+});
+
+test('an expired item leaves a renewed key alone, with a warning, if the earlier keys are unknown', async (t) => {
+  const text = `{"k\n${expiredLine('live')}`;
+  const file = path.join(temporaryDirectory(t), 'keys.ndjson');
+  writeFileSync(file, text);
+  const { cairn, content } = await node(t);
+  await cairn(['put', 'live', '7']);
+  // The skipped keys of a pipe are unknown, as are those behind a mistake in a file.
+  for (const source of ['-', file]) {
+    const { code, err } = await cairn(['import', source, '--format', 'lines', '--from-line', '2'], text);
+    assert.deepEqual(await content(), ['{"key":"live","value":7}']);
+    assert.match(err, /line 2: expired items are skipped, but not all earlier keys are known/);
+    assert.equal(code, 0);
+  }
 });
 
 test('{#row} replaces no rows of another file, but an import may be repeated, resumed or extended', async (t) => {
