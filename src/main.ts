@@ -61,6 +61,7 @@ import { NodeTls } from './platform/network/node-tls.js';
 import { startPageReaderThread } from './platform/threads/page-reader-thread.js';
 import { readPoolCode } from './platform/threads/thread-code.js';
 import { PiscinaExecutor } from './platform/threads/piscina-executor.js';
+import { leaveRemovedWorkingDirectory } from './platform/threads/working-directory.js';
 import { NodePluginProcesses } from './platform/plugins/plugin-process.js';
 import { probeHandles } from './platform/network/plain-sockets.js';
 import { sendQueueBytes } from './platform/network/send-queues.js';
@@ -165,6 +166,7 @@ export async function startNode(
     if (audit !== null) open.push(() => audit.close());
     const lock = DataDirectoryLock.acquire(config.dataDir);
     open.push(() => lock.release());
+    open.push(leaveRemovedWorkingDirectory(config.dataDir));
     const executor = executorOf(config);
     open.push(() => executor.close());
     let node: ReopeningNode | null = null;

@@ -96,6 +96,16 @@ test('a node whose package is missing at its first flush says so, and continues 
   await assertValuesAreInTables(node, client);
 });
 
+test('a node whose working directory is removed before its first job flushes, compacts and reads', async (t) => {
+  const [own, removed] = [process.cwd(), temporaryDirectory(t)];
+  process.chdir(removed);
+  const node = await startInstalled(t, projectRoot()).finally(() => process.chdir(own));
+  fs.rmdirSync(removed);
+  const client = clientOf(t, node);
+  await putValues(client);
+  await assertValuesAreInTables(node, client);
+});
+
 test("a node does not start if the code of its pool's threads is missing or cut off", async (t) => {
   const folder = install(t);
   const worker = path.join(folder, 'dist/bundle/workers/lsm-worker.js');

@@ -1,0 +1,27 @@
+// Node.js cannot start a thread if the working directory was removed, as a deployment does with an old release's folder.
+// Most threads start long after their node, so such a node could never flush.
+
+import path from 'node:path';
+
+/** Changes to the root directory if a thread starts without a working directory. Returns the call that ends this. */
+export function leaveRemovedWorkingDirectory(dataDir: string): () => void {
+  // From the root, a relative path could name the data directory of another node.
+  if (!path.isAbsolute(dataDir)) return () => undefined;
+  // The event comes in the turn that creates the thread. The thread asks for the directory when it has loaded.
+  const onThread = (): void => {
+    if (isRemoved()) process.chdir(path.parse(dataDir).root);
+  };
+  process.on('worker', onThread);
+  return () => void process.off('worker', onThread);
+}
+
+function isRemoved(): boolean {
+  try {
+    // `process.cwd` returns its last result until the next `chdir`.
+    process.chdir('.');
+    process.cwd();
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT';
+  }
+}
