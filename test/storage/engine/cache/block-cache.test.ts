@@ -146,6 +146,18 @@ test('a large block of a point read evicts another block only at its second miss
   assert.deepEqual(cached(), [1, 2]);
 });
 
+test('a loop over large blocks that fit into the cache replaces the blocks that are no longer read', () => {
+  const cache = new BlockCache(32 << 20);
+  cache.addFile(0, 900);
+  const bytes = bytesOf(0, 0, 70_000);
+  const read = (index: number): unknown =>
+    cache.get(0, index, 'point') ?? cache.add({ fileNumber: 0, index, kind: 'point' }, { bytes, directory: null });
+  for (let index = 400; index < 900; index++) read(index);
+  const loop = Array.from({ length: 350 }, (_, index) => index);
+  for (let pass = 0; pass < 40; pass++) for (const index of loop) read(index);
+  assert.ok(loop.filter((index) => cache.has(0, index)).length > 330);
+});
+
 test('a scan caches a large block at its first miss, so that its readahead is not lost', () => {
   const cache = cacheOf(450_000);
   for (const index of [0, 1, 2]) add(cache, 0, index, 200_000, 'scan');
