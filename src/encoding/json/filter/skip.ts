@@ -130,8 +130,11 @@ export function skipContainer(bytes: Uint8Array, words: DataView, start: number,
   let quotes = 0;
   for (let at = start; at < end;) {
     const byte = bytes[at++]!;
-    if (byte === BACKSLASH) at++;
-    else if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) === 0) {
+    if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) {
+      // A string with one escape or bracket often has many. An escaped character is passed like an opening quote.
+      at = skipString(bytes, words, byte === BACKSLASH ? at : at - 1, end);
+      quotes = 0;
+    } else {
       depth += (byte | TO_BRACE) === OPEN_BRACE ? 1 : -1;
       if (depth === 0) return at;
       if (byte === OPEN_BRACKET && mayBeginNumber(bytes[at]!)) at = skipNumbers(bytes, words, at, end);
