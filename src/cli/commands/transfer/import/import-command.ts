@@ -153,7 +153,9 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
     file,
     read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
     positionOf: positionText,
-    ...(isGuarded && { guard: (client, pages) => untilReplacement(terminal, client, template.prefix, pages) }),
+    ...(isGuarded && {
+      guard: (client, pages) => untilReplacement(terminal, client, template.prefix, pages, options.batchSize),
+    }),
     skipsLocks: true,
     startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),

@@ -89,7 +89,7 @@ export class ImportLocks {
 export async function* grouped(
   pages: AsyncIterable<readonly Item[]>,
   needsRead: (item: Item) => boolean,
-  batchSize = MAX_GROUP_ITEMS,
+  batchSize: number,
 ): AsyncGenerator<readonly Item[]> {
   const maxItems = Math.min(batchSize, MAX_GROUP_ITEMS);
   const group: Item[] = [];

@@ -11,13 +11,22 @@ import { grouped, nullIfForbidden } from './import-locks.js';
 
 type Pages = AsyncIterable<readonly Item[]>;
 
-/** Yields the items before the first one that would replace a value, then throws. All keys begin with `prefix`. */
-export async function* untilReplacement(terminal: Terminal, client: CairnClient, prefix: string, pages: Pages): Pages {
+/**
+ * Yields the items before the first one that would replace a value, then throws. All keys begin with `prefix`. An item
+ * waits for no more items than the `batchSize` that its write waits for.
+ */
+export async function* untilReplacement(
+  terminal: Terminal,
+  client: CairnClient,
+  prefix: string,
+  pages: Pages,
+  batchSize: number,
+): Pages {
   // A first import needs no further reads. The user may be allowed to read the keys, but not the whole prefix.
   const first = await client.rangeKeys({ prefix, limit: 1 }).next().catch(nullIfForbidden);
   if (first?.done === true) return yield* pages;
   let hasWarned = false;
-  for await (const items of grouped(pages, () => true)) {
+  for await (const items of grouped(pages, () => true, batchSize)) {
     const parts: Item[][] = [];
     for (let at = 0; at < items.length; at += KEYS_PER_READ) parts.push(items.slice(at, at + KEYS_PER_READ));
     const found = await Promise.all(parts.map((part) => replacingAmong(client, part).catch(nullIfForbidden)));
