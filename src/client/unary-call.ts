@@ -342,7 +342,10 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** Handles a node that can't serve the call now: tries another node, or retries a busy node after a pause. */
   #refused(error: ClientError, channel: Channel | null): void {
-    if (channel !== null && isWorthFailover(error)) this.#pool.leave(channel);
+    // A write that a busy node has rejected gives up its place. Otherwise each of its pauses would stop all writes to its
+    // keys, which would then return as a burst that is rejected again.
+    if (!isWorthFailover(error)) this.#request.place?.order.end(this.#request.place);
+    else if (channel !== null) this.#pool.leave(channel);
     const nowMs = this.#clock.monotonicMs();
     // The next attempt may take as long as this one, and end after the deadline. The outcome of a
     // write would then be unknown, while it is known now.

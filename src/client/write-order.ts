@@ -96,7 +96,7 @@ export class WriteOrder {
     this.disturb();
   }
 
-  /** A second call does nothing. */
+  /** From now on the write neither waits nor holds another write back. A second call does nothing. */
   end(write: OrderedWrite): void {
     const { older, newer, links } = write;
     if (write.keys === null) return;

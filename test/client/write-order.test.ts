@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CairnError } from '../../src/base/errors.js';
 import type { BinaryClient } from '../../src/client/client.js';
+import { errorToWire } from '../../src/encoding/codec/client-protocol.js';
 import { ScriptedCluster } from './scripted-cluster.js';
 
 const WRITES: Record<string, (client: BinaryClient, key: string) => Promise<unknown>> = {
@@ -89,3 +91,20 @@ test('a write waits for an earlier write at the former leader, although both lea
   await scheduler.run(later);
   assert.notEqual(cluster.lastNode, former);
 });
+
+for (const code of ['rate_limited', 'overloaded'] as const) {
+  test(`the pause of a write after ${code} holds no later write to its key back`, async () => {
+    for (const [name, write] of Object.entries(WRITES)) {
+      const cluster = new ScriptedCluster();
+      const { client, scheduler, requests } = cluster;
+      await cluster.warmUp();
+      const error = errorToWire(new CairnError(code, 'busy', { extra: { retryAfter: 1, expectedWaitMs: 2000 } }));
+      cluster.respond = () => (requests.length === 1 ? { error } : undefined);
+      const rejected = write(client, 'a');
+      await scheduler.runFor(20);
+      await scheduler.run(client.put('a', 2, { deadlineMs: 100 }));
+      await scheduler.run(rejected);
+      assert.equal(requests.length, 3, name);
+    }
+  });
+}
