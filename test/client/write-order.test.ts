@@ -108,3 +108,24 @@ for (const code of ['rate_limited', 'overloaded'] as const) {
     }
   });
 }
+
+test('transactions that write one key through different leaders do not wait for each other', async () => {
+  const cluster = new ScriptedCluster();
+  const { client, scheduler, requests } = cluster;
+  cluster.leaders = [1, 2, 3, 1];
+  await cluster.warmUp();
+  const countSent = async (): Promise<number> => {
+    for (const node of ['n1', 'n2', 'n3']) cluster.holding.add(node);
+    for (const key of 'abcdefgh')
+      client.txn({ compare: [{ key, exists: true }], success: [{ increment: 'total' }] }).catch(() => undefined);
+    await scheduler.runFor(20);
+    cluster.holding.clear();
+    return requests.splice(0).length;
+  };
+  assert.equal(await countSent(), 8);
+  // A retry makes the client build its chains.
+  cluster.respond = () => (requests.length === 1 ? { error: { code: 'overloaded', message: 'busy' } } : undefined);
+  await scheduler.run(client.put('unrelated', 1));
+  requests.length = 0;
+  assert.equal(await countSent(), 8);
+});

@@ -87,7 +87,7 @@ export function sendTxn(
 function placeOf(calls: Calls, operations: readonly OperationFields[], route: Channels): OrderedWrite {
   const own = operations.filter((operation) => {
     const key = writtenKeyOf(operation);
-    return key !== undefined && (operations.length === 1 || calls.routeTo(key) === route);
+    return key !== undefined && calls.routeTo(key) === route;
   });
   return calls.order.begin(() => own.map((operation) => writtenKeyOf(operation)!));
 }
