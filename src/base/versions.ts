@@ -24,6 +24,8 @@ const VERSIONS = {
     'appends',
     /** The comparison with a filter. An earlier leader would reject it as an unknown comparison. */
     'filter-compares',
+    /** A sort compares long values in full. An earlier node would rank its part of a page by their first 256 bytes. */
+    'exact-sorts',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -17,6 +17,7 @@ import { RELEASES, type Release } from './releases.js';
 import { rollOverBridge, rollUnderLoad } from './rolling-upgrade.js';
 import { continueRunAcrossUpgrade } from './run-ids.js';
 import { keepStoredPatterns } from './stored-patterns.js';
+import { pageByLongStrings } from './long-sorts.js';
 import { waitForUpdates } from './updates.js';
 import { checkNeedsUpgrade, UPGRADE_DATA } from './upgrade-data.js';
 import { writeData, type WriteOptions, type Written } from './write-data.js';
@@ -77,6 +78,7 @@ describe('releases', { concurrency: 4 }, () => {
   for (const old of built.filter(({ name }) => name === '0.11.0')) {
     test(`the stored patterns and bounds of ${old.name} keep their meaning`, (t) => keepStoredPatterns(t, old));
     test(`updates and appends wait until no node of ${old.name} can return`, (t) => waitForUpdates(t, old));
+    test(`pages sorted by long strings are complete beside ${old.name}`, (t) => pageByLongStrings(t, old));
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
     for (const name of fixturesOf(release)) {

@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
+import type { Features } from '../../base/versions.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
@@ -15,6 +16,7 @@ export interface QueriesOptions
     Omit<PageReadOptions, 'stats' | 'host' | 'gate'>,
     Pick<PointQueryOptions, 'indexes' | 'gate'>,
     TimestampPinsOptions {
+  readonly features: Features;
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 
@@ -29,6 +31,7 @@ export class Queries {
   readonly steps: StepServer;
   readonly queue: AdmissionQueue;
   readonly #options: QueryRunOptions;
+  readonly #features: Features;
   readonly #running = new LinkedList<QueryRun>();
   #isClosed = false;
 
@@ -40,6 +43,7 @@ export class Queries {
       slices: new QuerySlices(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };
+    this.#features = options.features;
     this.queue = new AdmissionQueue('queries', MAX_RUNNING_QUERIES, options.clock, options.queuePool);
     this.steps = new StepServer({ ...this.#options, limits: options.tuning?.queries });
   }
@@ -47,7 +51,7 @@ export class Queries {
   /** See `Service.query`. */
   async run(request: AnyRequest, client: QueryOptions): Promise<Uint8Array> {
     if (this.#isClosed) throw shuttingDown();
-    const run = new QueryRun(this.#options, request, client);
+    const run = new QueryRun(this.#options, this.#features.has('exact-sorts') ? request : withCutSort(request), client);
     const admitted = this.queue.tryAcquire() ? null : this.#waitForPermit(request, client);
     const answer = run.answer(admitted);
     // A query that fails while it waits reports the error after its wait, so that the permit is released below.
@@ -95,4 +99,10 @@ export class Queries {
 
 function shuttingDown(): CairnError {
   return new CairnError('shutting_down', 'this node is shutting down; send the query to another one');
+}
+
+/** All nodes must rank a value alike, or the next page would skip or repeat items. */
+function withCutSort(request: AnyRequest): AnyRequest {
+  if (request.kind !== 'query') return request;
+  return { ...request, sort: request.sort.map(({ path, isDescending }) => ({ path, isDescending })) };
 }

@@ -75,7 +75,7 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   if (lacksUncutKey(after, request.sort))
     throw invalidCursor(
       request,
-      'an earlier release has sorted the previous page in another order; start at the first page',
+      'the previous page was sorted in another order, before the cluster upgrade; start at the first page',
     );
   if (request.usesAfter) {
     if (order.length === request.sort.length) return { revision: 0, order, after };
@@ -107,13 +107,13 @@ function verifiedToken(text: string, request: QueryRequest): Buffer {
   );
 }
 
-/** Earlier releases rank a long value only by its cut key. Continuing after such a rank would repeat or skip items. */
+/** Below cluster version 21, a rank has only cut keys. Continuing there in an exact order would repeat or skip items. */
 function lacksUncutKey({ fields }: Rank, sort: Order): boolean {
   let at = 0;
-  for (const { isDescending } of sort) {
+  for (const { isDescending, isExact } of sort) {
     const key = ascendingKey(fields, at, isDescending);
     // An uncut key begins like its cut key, up to the terminator.
-    if (isCut(key)) return !equalRanges(fields, at, fields, at + key.length, key.length - 1);
+    if (isExact === true && isCut(key)) return !equalRanges(fields, at, fields, at + key.length, key.length - 1);
     at += key.length;
   }
   return false;
