@@ -95,10 +95,13 @@ function lossInArray(array: readonly unknown[], search: Search): Loss | null {
 
 /** Every write runs this loop, so it allocates no list of names, and makes no call for a plain member. */
 function lossInObject(object: object, search: Search): Loss | null {
-  if (Object.getPrototypeOf(object) !== Object.prototype && hidesContent(object)) {
+  const isInstance = Object.getPrototypeOf(object) !== Object.prototype;
+  if (isInstance && hidesContent(object)) {
     return { pointer: '', found: `${found(object)}: copy its content into a plain object or an array` };
   }
   for (const name in object) {
+    // An inherited getter may throw, or add a member, as those of `fs.Stats` do.
+    if (isInstance && !Object.hasOwn(object, name)) continue;
     const member = (object as Readonly<Record<string, unknown>>)[name];
     const loss = isPlain(member) || !Object.hasOwn(object, name) ? null : lossIn(member, name, search);
     if (loss !== null) return { ...loss, pointer: `/${pointerToken(name)}${loss.pointer}` };
