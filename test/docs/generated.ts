@@ -38,10 +38,10 @@ async function metricTable(): Promise<string> {
   const rows = metrics
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .map(({ name, type, labels, help }) => {
-      const own = labels.filter((label) => label !== 'le').map((label) => `\`${label}\``);
-      return [`\`${name}\``, type, own.join(', '), prose(help)];
+      const own = labels.filter((label) => label !== 'le');
+      return [`\`${name}${own.length === 0 ? '' : `{${own.join(',')}}`}\``, type, prose(help)];
     });
-  return table(['metric', 'type', 'labels', 'meaning'], rows);
+  return table(['metric and its labels', 'type', 'meaning'], rows);
 }
 
 /** Sets the flags and the names of metrics in a help text as code. */
