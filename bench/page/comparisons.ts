@@ -10,6 +10,7 @@ export function comparisonLines(find: Find): string[] {
     `- [HTTP and binary calls](docs/benchmarks.md#a-small-store): ${ratios('etcd', 'etcd')}`,
     `- [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${ratios('etcd-api', 'etcd')}`,
     `- [YCSB on 3 million keys](docs/benchmarks.md#a-large-store): ${ratios('large', 'MongoDB')}`,
+    `- [Updates, appends and queries](docs/benchmarks.md#updates-appends-and-queries): ${ratios('mongodb', 'MongoDB')}`,
     `- Pause after the leader crashes: ${pauseText(find, 'failover-kill')}`,
     `- Pause after the leader freezes: ${pauseText(find, 'failover-freeze')}`,
   ];

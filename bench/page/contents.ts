@@ -14,6 +14,7 @@ const PAGE_ROWS = [
   'batch',
   'import-export',
   'queries-mongodb',
+  'updates-mongodb',
   'engine',
   'three-nodes-http-put',
   'three-nodes-http-get',
@@ -125,6 +126,18 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['the same, each key written four times', 'range-http-versions'],
     ],
   },
+  mongodb: {
+    heading: 'one node',
+    peers: ['MongoDB'],
+    lines: [
+      ['update of a 2 KB document among 1,000, 64 in flight', 'mongodb-update-1000'],
+      ['the same, all of one document', 'mongodb-update-1'],
+      ['append to one of 1,000 logs, 64 in flight', 'mongodb-append-1000'],
+      ['the same, all to one log', 'mongodb-append-1'],
+      ['find one of a million values by an index, 8 in flight', 'query-find-8'],
+      ['100 sorted items by an index, 8 in flight', 'query-sorted-8'],
+    ],
+  },
   failover: {
     heading: 'the slowest put',
     peers: ['etcd'],
@@ -179,8 +192,7 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['the engine alone, batches of 100 without sync; LevelDB', 'engine-fill'],
       ['the engine, random reads of five times the cache; LevelDB', 'engine-get'],
       ['the engine, scan; LevelDB', 'engine-scan'],
-      ['find one of a million values by an index, 8 in flight; MongoDB', 'query-find-8'],
-      ['100 sorted items by an index, 8 in flight; MongoDB', 'query-sorted-8'],
+
       ['`cairn import` of 200,000 values of 1 KB; only parsing the lines', 'import'],
       ['`cairn export` of these values; only parsing the lines', 'export'],
     ],

@@ -85,7 +85,7 @@ test('the README has the rounded rates of the benchmarks page, with each missed 
 });
 
 test('the README gives the range of the ratios of each table that it cites, and both pauses', () => {
-  for (const table of ['etcd', 'etcd-api', 'large']) {
+  for (const table of ['etcd', 'etcd-api', 'large', 'mongodb']) {
     const ratios = tableOf(table).flatMap((cells) => /[\d.]+/.exec(cells.at(-1)!)?.map(Number) ?? []);
     const range = `${roundedText(Math.min(...ratios))} to ${roundedText(Math.max(...ratios))} times`;
     assert.ok(SPEED.includes(range), range);
