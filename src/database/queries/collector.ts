@@ -22,7 +22,7 @@ import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/
 import type { TimeSlice } from '../../ports/slice.js';
 import { BestItems } from './best-items.js';
 import type { Plan, Sink } from './plan.js';
-import { keyDirectionOf, MAX_RANKED_BYTES, RankView, type Order, type Rank } from './rank.js';
+import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
 import { SizeCollector } from './size-collector.js';
 
 /** One page of a request by one plan, as plain data. */
@@ -161,14 +161,11 @@ export class PageCollector implements Collects {
       if (isDescending) invert(rank.fields, start, end);
       if (!needsUncutKey) continue;
       // The cut key excludes most values, which saves copying them.
-      if (end <= MAX_RANKED_BYTES && !this.items.admits(rank)) return false;
+      if (!this.items.admits(rank)) return false;
       const key = uncutKey(values.bytes, values.start(0), values.end(0));
       if (isDescending) invert(key, 0, key.length);
-      rank.fieldsLength += key.length;
-      const room = rank.fieldsLength + sortFields.length * MAX_ORDER_KEY_BYTES;
-      rank.fields = Buffer.concat([rank.fields.subarray(0, end), key], room);
+      rank.appendUncut(key, sortFields.length - i - 1);
     }
-    if (rank.fieldsLength > MAX_RANKED_BYTES) rank.truncate();
     return true;
   }
 

@@ -1,11 +1,16 @@
 import { compareRanges, copyBytes, equalRanges, NO_BYTES, writeUint32 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
-import type { SortPath } from '../../encoding/json/query/request.js';
+import { MAX_ORDER_KEY_BYTES } from '../../encoding/json/filter/order-key.js';
+import { MAX_SORT_PATHS, type SortPath } from '../../encoding/json/query/request.js';
 
-/** A cursor carries a rank, so longer fields are truncated, and end with a hash of all their bytes. */
+/**
+ * A cursor carries a rank, so long fields are truncated. A long value that fills these bytes ends a *section* of the
+ * fields with a hash of the whole section. The later paths follow in a new section, so they still order equal values.
+ */
 export const MAX_RANKED_BYTES = 4096;
-export const MAX_FIELDS_BYTES = MAX_RANKED_BYTES + 4;
+const SECTION_BYTES = MAX_RANKED_BYTES + 4;
+export const MAX_FIELDS_BYTES = MAX_SORT_PATHS * SECTION_BYTES;
 
 /** The order of a query's items. Keys break ties, in the direction of the last path. */
 export type Order = readonly SortPath[];
@@ -38,10 +43,18 @@ export class RankView {
     return view;
   }
 
-  /** The fields must start at offset 0. */
-  truncate(): void {
-    writeUint32(this.fields, MAX_RANKED_BYTES, xxHash32(this.fields, 0, this.fieldsLength));
-    this.fieldsLength = MAX_FIELDS_BYTES;
+  /** Appends the uncut key of a path whose cut key ends the fields. The fields must start at offset 0. */
+  appendUncut(key: Uint8Array, laterPaths: number): void {
+    const start = this.fieldsLength - (this.fieldsLength % SECTION_BYTES);
+
+    const end = this.fieldsLength + key.length;
+    // No key may cross the place of a hash. No key is a prefix of another, so zeros after a key change no order.
+    const fillsSection = end + laterPaths * MAX_ORDER_KEY_BYTES > start + MAX_RANKED_BYTES;
+    const length = fillsSection ? start + SECTION_BYTES : end;
+    const room = Math.max(end, length) + MAX_SORT_PATHS * MAX_ORDER_KEY_BYTES;
+    this.fields = Buffer.concat([this.fields.subarray(0, this.fieldsLength), key], room);
+    if (fillsSection) writeUint32(this.fields, start + MAX_RANKED_BYTES, xxHash32(this.fields, start, end - start));
+    this.fieldsLength = length;
   }
 
   /** Negative if this rank comes first. Throws `too_large` if the ranks differ only in their truncated parts. */
@@ -70,7 +83,10 @@ export class RankView {
   #mustBeComparable(other: RankView): void {
     const agree = (length: number): boolean =>
       equalRanges(this.fields, this.fieldsStart, other.fields, other.fieldsStart, length);
-    if (!agree(MAX_RANKED_BYTES) || agree(MAX_FIELDS_BYTES)) return;
+    const length = Math.min(this.fieldsLength, other.fieldsLength);
+    let sectionEnd = SECTION_BYTES;
+    while (sectionEnd <= length && agree(sectionEnd)) sectionEnd += SECTION_BYTES;
+    if (sectionEnd > length || !agree(sectionEnd - SECTION_BYTES + MAX_RANKED_BYTES)) return;
     const keys = [this, other].map((rank) => JSON.stringify(Buffer.from(rank.copy().key).toString())).join(' and ');
     const remedy = 'Sort by a shorter member, or use cairn sql';
     throw new CairnError(

@@ -25,7 +25,7 @@ test('long strings and numbers sort by all their bytes, with and without an inde
   const numbers = ['3', '', '1'].flatMap((end) => [`0.${'7'.repeat(256)}${end}`, `-0.${'7'.repeat(256)}${end}`]);
   const rows = [...strings, `"${STEM}\\u0061"`, '"x"', '"y"', ...numbers]
     .flatMap((a) => [a, a])
-    .map((a, i) => ({ key: `${prefix}${10 + i}`, a, n: a.length > 9000 ? 0 : (i * 5) % 3 }));
+    .map((a, i) => ({ key: `${prefix}${10 + i}`, a, n: (i * 5) % 3 }));
   const world = await worldWith(rows.map(({ key, a, n }) => [key, `{"a":${a},"n":${n}}`]));
   for (const [sort, aSign, nSign] of [
     [['a'], 1, 0],
@@ -76,6 +76,40 @@ test('a sort is refused if two strings differ only beyond what a cursor can carr
   }
   const unsorted = await world.run(query(world.service, { prefix, filter: { a: { $gt: '' } }, index: true }));
   assert.equal(unsorted.items.length, 2);
+});
+
+test('later paths order the keys whose long strings are equal, wherever those strings end', async () => {
+  const lengths = [300, 3320, 3321, 3322, 3578, 3579, 3580, 3833, 3835, 3836, 3837, 3840, 3842, 5000];
+  const rows = lengths.flatMap((length, kind) =>
+    [2, 0, 1].map((n) => ({ a: 'abcdefghijklmn'[kind]!.repeat(length), b: String(n % 2).repeat(5000), n })),
+  );
+  const world = await worldWith(valuesOf(rows.length, (i) => rows[i]!));
+  const keys = valuesOf(rows.length, () => null).map(([key]) => key);
+  for (const [sort, ns] of [
+    [
+      ['a', '-n'],
+      [2, 1, 0],
+    ],
+    [
+      ['a', 'b', 'n'],
+      [0, 2, 1],
+    ],
+    [
+      ['a', '-b', '-n'],
+      [1, 2, 0],
+    ],
+  ] as const) {
+    const expected = lengths.flatMap((_, kind) => ns.map((n) => keys[3 * kind + ((n + 1) % 3)]));
+    for (const index of [false, true]) {
+      const request = JSON.stringify({ prefix, sort, index, limit: 7, keysOnly: true, filter: { a: { $gt: '' } } });
+      assert.deepEqual((await world.pages(request)).flatMap(keysOf), expected, request);
+    }
+  }
+});
+
+test('a sort is refused if a later long string differs only beyond what a cursor can carry', async () => {
+  const world = await worldWith(valuesOf(2, (n) => ({ a: 'x'.repeat(5000), b: 'y'.repeat(5000) + n })));
+  await assert.rejects(world.run(query(world.service, { prefix, sort: ['a', 'b'] })), { code: 'too_large' });
 });
 
 test('a cursor of an earlier release is refused if it ends at a long string', async () => {
