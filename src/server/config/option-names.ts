@@ -88,8 +88,8 @@ export function readEnvironment(environment: Environment, flags: readonly string
 export function nearMisses(variable: string, flags: readonly string[]): string[] {
   if (OF_LINKED_CONTAINER.test(variable) || ADDRESS_OF_POD.test(variable)) return [];
   const written = lettersOf(variable);
-  // Nothing else would reveal that a node stores plain text, so any mention of encryption counts.
-  if (written.includes('crypt')) return flags.filter((flag) => flag.includes('crypt'));
+  // Nothing else would reveal that a node stores plain text, so any mention of encryption counts, except Let's Encrypt.
+  if (/(?<!letsen)crypt/.test(written)) return flags.filter((flag) => flag.includes('crypt'));
   const stemOf = (letters: string): string => letters.replace(KIND_OF_VALUE, '');
   return flags.filter((flag) => {
     const known = lettersOf(environmentName(flag));

@@ -105,7 +105,7 @@ test('a variable that is a near miss of an option stops the start, and its value
 test('a variable that only resembles an option, or that serves one, does not stop the start', () => {
   const names = `PORT HOME VERSION IMAGE NAME NODE DATE PASSWORD USER TLS SERVER CLUSTER_ID CLIENT_ID HOST_PORT GRPC_PORT
     CONFIG_DIR PLUGIN_DIR LOG_FILE ENDPOINT SERVICE_HOST ENCRYPTION_SERVICE_PORT ENV_CAIRN_ENCRYPTION_KEY_FILE
-    NODE_IP HOST_IP`;
+    NODE_IP HOST_IP LETSENCRYPT_EMAIL LETS_ENCRYPT_HOST`;
   for (const name of names.split(/\s+/)) loadConfig({ flags: {}, environment: { [`CAIRN_${name}`]: '1' } });
   const command = { CAIRN_ENCRYPTION_KEY: 'k', CAIRN_ENCRYPTION_KEY_COMMAND: 'printenv CAIRN_ENCRYPTION_KEY' };
   loadConfig({ flags: {}, environment: { ...command, CAIRN_NODE_IP: '10.0.0.1', CAIRN_NODE_ID: 'n1' } });
