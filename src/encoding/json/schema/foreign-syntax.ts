@@ -26,8 +26,8 @@ const REMEDIES: readonly (readonly [syntax: RegExp, remedy: string])[] = [
 
 /** The members of these keywords have the names of the user's data, so they are not keywords. */
 const MAPS = new Set(['properties', 'patternProperties', 'dependentSchemas', '$defs', 'definitions']);
-/** The values of these keywords are data, not schemas. */
-const DATA = new Set(['const', 'enum', 'default', 'examples', 'example']);
+/** The values of these keywords are data, not schemas. Ajv's `errorMessage` has a text for each keyword. */
+const DATA = new Set(['const', 'enum', 'default', 'examples', 'example', 'errorMessage']);
 
 /** Returns the problem and its remedy if the pattern has syntax of another dialect. */
 export function foreignSyntaxOf(source: string): string | null {

@@ -31,6 +31,6 @@ test('every pattern of a schema is checked, but no data that looks like a patter
   assert.equal(pathIn({ properties: { default: { anyOf: [true, bad] } } }), '/properties/default/anyOf/1/pattern');
   assert.equal(pathIn({ patternProperties: { 'a\\z': true } }), '/patternProperties/a\\z');
   assert.equal(pathIn({ $ref: '#/components/id', components: { id: bad } }), '/components/id/pattern');
-  assert.equal(pathIn({ const: bad, enum: [bad], default: bad, examples: [bad] }), undefined);
+  assert.equal(pathIn({ const: bad, enum: [bad], default: bad, examples: [bad], errorMessage: bad }), undefined);
   assert.equal(pathIn({ properties: { pattern: { title: '\\A' }, patternProperties: { '\\A': 1 } } }), undefined);
 });
