@@ -342,8 +342,8 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** Handles a node that can't serve the call now: tries another node, or retries a busy node after a pause. */
   #refused(error: ClientError, channel: Channel | null): void {
-    // A write that a busy node has rejected gives up its place. Otherwise each of its pauses would stop all writes to its
-    // keys, which would then return as a burst that is rejected again.
+    // A write that a busy node has rejected gives up its place. Otherwise each of its pauses would stop all writes to
+    // its keys, which would then return as a burst that is rejected again.
     if (!isWorthFailover(error)) this.#request.place?.order.end(this.#request.place);
     else if (channel !== null) this.#pool.leave(channel);
     const nowMs = this.#clock.monotonicMs();

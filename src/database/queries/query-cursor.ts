@@ -107,7 +107,7 @@ function verifiedToken(text: string, request: QueryRequest): Buffer {
   );
 }
 
-/** Below cluster version 21, a rank has only cut keys. Continuing there in an exact order would repeat or skip items. */
+/** Below cluster version 21, a rank has only cut keys. An exact order from there would repeat or skip items. */
 function lacksUncutKey({ fields }: Rank, sort: Order): boolean {
   let at = 0;
   for (const { isDescending, isExact } of sort) {

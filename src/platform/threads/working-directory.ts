@@ -1,4 +1,4 @@
-// Node.js cannot start a thread if the working directory was removed, as a deployment does with an old release's folder.
+// Node.js cannot start a thread if the working directory was removed, as with the folder of an old release.
 // Most threads start long after their node, so such a node could never flush.
 
 import path from 'node:path';

@@ -26,7 +26,7 @@ export interface Selection {
 export interface SortPath {
   readonly path: Path;
   readonly isDescending: boolean;
-  /** True if whole values are compared. The planner's orders, and sorts below cluster version 21, compare order keys. */
+  /** True if whole values are compared. The planner's orders, and sorts below version 21, compare order keys. */
   readonly isExact?: true;
 }
 
