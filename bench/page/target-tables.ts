@@ -20,7 +20,7 @@ const README_PROTOCOLS = ['binary', 'http-lean'] as const;
 /** The README's "Speed" begins with the bursts. HTTP reads beyond the cache follow, as they are nearest to a target. */
 export function resultLines(find: Find): string[] {
   const rates = (nameOf: (size: Size) => string): string[] =>
-    SIZE_NAMES.map((size) => rateCell(find(nameOf(size)), roundedText));
+    SIZE_NAMES.map((size) => rateCell(find(nameOf(size)), true));
   const body = Object.keys(OPERATIONS).flatMap((operation) =>
     README_PROTOCOLS.map((protocol) => [
       `${operation}s, ${SENDERS[protocol]}`,
@@ -85,9 +85,12 @@ function slowestRoundCell(figure: Figure): string {
   return rateCell({ ...figure, value: spread(figure).lowest });
 }
 
-function rateCell(figure: Figure | undefined, textOf = numberText): string {
+function rateCell(figure: Figure | undefined, isRounded = false): string {
   if (figure === undefined) return NOT_MEASURED;
-  const rate = `${textOf(figure.value)} /s`;
+  const isMissed = verdict(figure) === 'short';
+  // Rounded up, a missed rate could equal its target.
+  const text = isRounded ? roundedText(figure.value, isMissed ? 'floor' : 'halfExpand') : numberText(figure.value);
+  const rate = `${text} /s`;
   const footnote = figure.load !== undefined && isGeneratorLimit(figure.load) ? ' †' : '';
-  return `${verdict(figure) === 'short' ? `**${rate} (missed)**` : rate}${footnote}`;
+  return `${isMissed ? `**${rate} (missed)**` : rate}${footnote}`;
 }

@@ -82,8 +82,8 @@ export function numberText(value: number): string {
 }
 
 /** Two significant digits, for the README and its chart. The speed of a machine varies too much for more digits. */
-export function roundedText(value: number): string {
-  return value.toLocaleString('en', { minimumSignificantDigits: 2, maximumSignificantDigits: 2 });
+export function roundedText(value: number, roundingMode: 'halfExpand' | 'floor' = 'halfExpand'): string {
+  return value.toLocaleString('en', { minimumSignificantDigits: 2, maximumSignificantDigits: 2, roundingMode });
 }
 
 export function json(results: readonly RowResult[], { quick, seconds, keys, partitions }: RunOptions): string {

@@ -39,6 +39,11 @@ test('the report says of each rate whether it is short, and whether the load gen
   ]);
 });
 
+test('the README does not round a missed rate up to its target', () => {
+  const figures = [figure('read-binary', 50_000, 51_600, 0.5), figure('read-binary-2-kb', 50_000, 49_990, 0.5)];
+  assertLine(published(block('results'), figures), '| reads, TypeScript client | 52,000 /s | **49,000 /s (missed)** |');
+});
+
 test('the README has both sizes, and marks a rate that misses its target', () => {
   assertLine(
     published(block('results'), FIGURES),

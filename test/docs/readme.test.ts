@@ -62,7 +62,8 @@ function tableOf(name: string): string[][] {
 }
 
 function rounded(cell: string): string {
-  return cell.replace(/[\d,.]+/, (number) => roundedText(Number(number.replaceAll(',', ''))));
+  const mode = cell.includes('(missed)') ? 'floor' : 'halfExpand';
+  return cell.replace(/[\d,.]+/, (number) => roundedText(Number(number.replaceAll(',', '')), mode));
 }
 
 test('the section on speed has at most 230 words', () => {
