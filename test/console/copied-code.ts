@@ -24,5 +24,7 @@ export async function runCopiedCode({ page, cluster }: ConsolePage, language: st
   const code = language === 'TypeScript' ? shown.replace(`${cluster.host}:9090`, address) : shown;
   assert.ok(code.includes(address), `expected the address ${address}, found ${code}`);
   if (language === 'TypeScript') return run(process.execPath, '--input-type=module', '-e', code);
-  return run('sh', '-c', `cairn() { "${process.execPath}" "${CAIRN}" "$@"; }\n${code}`);
+  // Some code saves a value in a file.
+  const inEmptyFolder = `folder=$(mktemp -d) && trap 'rm -r "$folder"' EXIT && cd "$folder"`;
+  return run('sh', '-c', `${inEmptyFolder}\ncairn() { "${process.execPath}" "${CAIRN}" "$@"; }\n${code}`);
 }

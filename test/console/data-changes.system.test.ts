@@ -3,7 +3,7 @@ import test from 'node:test';
 import type { Page, Route } from 'playwright-core';
 import { until } from '../integration/data-directory.js';
 import { NO_BROWSER, openConsole, openSharedConsole, replaceText, tooWide, type ConsolePage } from './console-page.js';
-import { CAIRN, run } from './copied-code.js';
+import { CAIRN, run, runCopiedCode } from './copied-code.js';
 
 const BROWSER = { skip: NO_BROWSER };
 const PHONE = { viewport: { width: 390, height: 844 } };
@@ -88,6 +88,32 @@ test('a restore of a group counts its effects, and restores text and binary valu
   const { headers } = await read(opened, 'all/text');
   assert.equal(headers.get('Content-Type'), 'text/plain');
   assert.ok(headers.has('X-Cairn-Expires-At'));
+});
+
+test('the console imports and restores a text that looks like the body of a JSON PUT', BROWSER, async (t) => {
+  const opened = await openSharedConsole(t);
+  const { page } = opened;
+  const [key, text] = ['envelope', '{"value":1}'];
+  const line = JSON.stringify({ key, valueBase64: btoa(text), contentType: 'text/plain' });
+  await page.getByRole('button', { name: 'Import keys' }).click();
+  const file = { name: 'keys', mimeType: 'text/plain', buffer: Buffer.from(`${line}\n{"done":true,"count":1}\n`) };
+  await page.getByLabel('File', { exact: true }).setInputFiles(file);
+  await click(page, 'Import 1 key');
+  await page.getByText('Imported 1 key').waitFor();
+  assert.equal(await stored(opened, key), text);
+
+  const at = await put(opened, 'other', '1');
+  await put(opened, key, '2');
+  await show(opened, `key=${key}&at=${at}`);
+  await click(page, 'Restore');
+  await until('the text is restored', async () => (await stored(opened, key)) === text);
+
+  await put(opened, key, '3');
+  await show(opened, `key=${key}&at=${at}`);
+  await page.getByRole('button', { name: 'Copy as curl' }).click();
+  await runCopiedCode(opened, 'curl', 'Restore it');
+  assert.equal(await stored(opened, key), text);
+  assert.equal((await read(opened, key)).headers.get('Content-Type'), 'text/plain');
 });
 
 test('a restore of a group overwrites no binary value that has changed meanwhile', BROWSER, async (t) => {

@@ -115,7 +115,11 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
   const { contentType = '', ttlSeconds = null, ifRevision, retries } = options;
   const isJson = contentType === '';
   const ttl = ttlSeconds === null ? '' : `,"ttl":${ttlSeconds}`;
-  const headers = { 'Content-Type': isJson ? 'application/json' : contentType, ...condition(ifRevision) };
+  // A raw value may look like the body of a JSON PUT, which a node otherwise takes for a mistake.
+  const typeHeaders = isJson
+    ? { 'Content-Type': 'application/json' }
+    : { 'Content-Type': contentType, Prefer: 'handling=lenient' };
+  const headers = { ...typeHeaders, ...condition(ifRevision) };
   const body = typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value;
   const path = keyPath(key) + query({ ttl: isJson ? null : ttlSeconds });
   const revision = await write('PUT', path, { headers, body }, retries);

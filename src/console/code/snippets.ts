@@ -94,7 +94,7 @@ export function restoreSnippets(key: string, at: number, contentType: string, tt
     curl:
       contentType === ''
         ? `${bodyAround(read, ttlSeconds)} \\\n  | ${put} --data-binary @-`
-        : `${read} -o value \\\n  && ${put} -H ${shellWord(`Content-Type: ${contentType}`)} --data-binary @value`,
+        : `${read} -o value \\\n  && ${put} -H ${shellWord(`Content-Type: ${contentType}`)} -H 'Prefer: handling=lenient' --data-binary @value`,
     typescript: typescript(
       `const then = await cairn.getRaw(${literal(key)}, { at: ${at} });\nif (then !== null) await cairn.putRaw(${literal(key)}, then.bytes, { contentType: then.contentType${expiry} });`,
     ),

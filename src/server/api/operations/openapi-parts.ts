@@ -127,7 +127,6 @@ export const CURSOR = parameter(
   'the cursor of the previous page; the other parameters must be the same',
   string,
 );
-export const PREFER = header('Prefer', 'with return=representation, the response includes the new value');
 export const IDEMPOTENCY_KEY = header(
   'Idempotency-Key',
   'a unique id for this write; a retry with the same id within 24 hours returns the first response and writes nothing',

@@ -23,6 +23,7 @@ import { answerWritten } from '../http/response/written-answer.js';
 import { prefixed, throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
+  header,
   IDEMPOTENCY_KEY,
   IF_MATCH,
   IF_NONE_MATCH,
@@ -30,7 +31,6 @@ import {
   object,
   ok,
   parameter,
-  PREFER,
   problem,
   rawBody,
   REUSED,
@@ -72,7 +72,10 @@ export const PUT: Operation<'put'> = {
         IF_MATCH,
         IF_NONE_MATCH,
         IDEMPOTENCY_KEY,
-        PREFER,
+        header(
+          'Prefer',
+          'with return=representation, the response includes the new value; with handling=lenient, a raw value may be {"value": ...}',
+        ),
       ],
       requestBody: {
         required: true,
@@ -108,7 +111,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query): vo
     const early = key.hashed(partitionCount);
     exchange.partition = early.partition;
     exchange.details.key = early.bytes;
-    const { contentType } = headers;
+    const { contentType, isLenient } = headers;
     const isJson = isJsonContentType(contentType);
     if (!isJson) checkRawContentType(contentType);
     const condition = writeCondition(target);
@@ -120,8 +123,9 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query): vo
       isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
       (body) => {
         const placed = exchange.placed(early, partitionCount);
-        if (isJson) putJson(exchange, placed, body, { expiry, condition });
-        else putRaw(exchange, placed, { value: body, contentType, expiry, condition });
+        if (isJson) return putJson(exchange, placed, body, { expiry, condition });
+        if (!isLenient) refuseEnvelope(body, contentType);
+        write(exchange, placed, { value: body, contentType, expiry, condition });
       },
       !isJson,
     );
@@ -136,15 +140,15 @@ function expiryOf(query: Query): Expiry {
   return text === undefined ? NEVER : { ttlSeconds: parseTtl(JSON.stringify(text)), expiresAtMs: 0 };
 }
 
-function putRaw(exchange: Exchange, key: Key, raw: Omit<Put, 'kind' | 'key'>): void {
-  if (mayBeginObject(raw.value) && mediaTypeOf(raw.contentType) !== BYTES_TYPE && isEnvelope(raw.value)) {
+function refuseEnvelope(body: Uint8Array, contentType: string): void {
+  if (mayBeginObject(body) && mediaTypeOf(contentType) !== BYTES_TYPE && isEnvelope(body)) {
     throw new CairnError(
       'unsupported_media_type',
-      `the body is {"value": ...}, but the Content-Type ${raw.contentType} would store all of it as raw bytes; ` +
-        `send application/json to store its "value", with a "ttl" if it should expire. To store these bytes, send ${BYTES_TYPE}, or use the cairn command`,
+      `the body is {"value": ...}, but the Content-Type ${contentType} would store all of it as raw bytes; ` +
+        `send application/json to store its "value", with a "ttl" if it should expire. ` +
+        `To store these bytes, send ${BYTES_TYPE}, or add the header Prefer: handling=lenient`,
     );
   }
-  write(exchange, key, raw);
 }
 
 function putJson(exchange: Exchange, key: Key, body: Uint8Array, given: Pick<Put, 'expiry' | 'condition'>): void {

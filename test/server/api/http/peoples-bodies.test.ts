@@ -76,6 +76,20 @@ test('the body of a JSON PUT is refused with a type that would store it as bytes
   assert.equal(((await (await api.fetch(KEY)).json()) as { value: unknown }).value, 1, 'what curl -d sends is JSON');
 });
 
+test('with Prefer: handling=lenient, the body of a JSON PUT is stored as bytes with its type', async (t) => {
+  const api = await startFixture(t);
+  const body = '{"value":1,"ttl":2}';
+  const put = (preferences: object): Promise<Response> =>
+    api.fetch(KEY, { method: 'PUT', headers: { 'Content-Type': 'text/plain', ...preferences }, body });
+  for (const prefer of ['handling=lenient', 'return=representation, Handling="lenient"']) {
+    assert.equal((await put({ prefer })).status, 200);
+    const response = await api.fetch(KEY);
+    assert.deepEqual([await response.text(), response.headers.get('Content-Type')], [body, 'text/plain']);
+    assert.equal((await put({})).status, 415, 'the preference ends with its request');
+  }
+  assert.equal((await put({ prefer: 'handling=strict' })).status, 415);
+});
+
 test('a ttl is seconds or a duration, wherever a request has one', async (t) => {
   const api = await startFixture(t);
   const send = (method: string, path: string, body: object, type = JSON_TYPE): Promise<Response> =>

@@ -21,6 +21,7 @@ const REQUEST_ID = asBytes('x-request-id');
 const ONLY_OF_READS: ReadonlySet<string> = new Set(['if-modified-since', 'if-range']);
 
 const RETURN_REPRESENTATION = /(?:^|,)\s*return\s*=\s*"?representation"?\s*(?:[;,]|$)/i;
+const HANDLING_LENIENT = /(?:^|,)\s*handling\s*=\s*"?lenient"?\s*(?:[;,]|$)/i;
 
 /**
  * The request headers that this server acts on. It reads them in one pass, so it also sees repeated
@@ -38,6 +39,8 @@ export class RequestHeaders {
   idempotencyKey = '';
   /** `Prefer: return=representation` (RFC 7240): a write answers with the new value. */
   wantsValue = false;
+  /** `Prefer: handling=lenient` (RFC 7240): a raw value may look like the body of a JSON PUT. */
+  isLenient = false;
   /**
    * The names of the conditions and of `Idempotency-Key`, in lower case. A write either honours
    * each of them or refuses the request.
@@ -106,6 +109,7 @@ export class RequestHeaders {
     this.ifNoneMatch = '';
     this.idempotencyKey = '';
     this.wantsValue = false;
+    this.isLenient = false;
     if (this.toHonour.length > 0) this.toHonour.length = 0;
     this.#host = null;
     this.#origin = null;
@@ -154,6 +158,7 @@ export class RequestHeaders {
         break;
       case 'prefer':
         if (RETURN_REPRESENTATION.test(value)) this.wantsValue = true;
+        if (HANDLING_LENIENT.test(value)) this.isLenient = true;
         break;
       case 'transfer-encoding':
         this.isChunked = true;
