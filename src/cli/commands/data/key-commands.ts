@@ -46,6 +46,8 @@ type PutOptions = ConditionOptions & ValueOptions;
 type TouchOptions = ConditionOptions & { readonly ttl: number };
 type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'> & { readonly upsert?: true };
 
+const RAW_REMEDY = '--content-type application/octet-stream for other bytes';
+
 export function defineGet(get: Command, terminal: Terminal): void {
   get
     .addOption(momentOption('--at', 'read the value as it was at an earlier time'))
@@ -312,9 +314,7 @@ export async function givenContent(
   const bytes = contentType === JSON_TYPE ? jsonValueOf(given, options) : given;
   const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
   if (problem !== null) {
-    throw new UsageError(
-      `${notJsonText('value', problem, value)}. Use --string for a text, --content-type for other bytes`,
-    );
+    throw new UsageError(`${notJsonText('value', problem, value)}. Use --string for a text, ${RAW_REMEDY}`);
   }
   return { bytes, contentType };
 }
@@ -333,7 +333,7 @@ function jsonValueOf(given: Buffer, { string, file = '-' }: ValueOptions): Buffe
     return string ? Buffer.from(JSON.stringify(text.toString('utf8')), 'utf8') : text;
   } catch (error) {
     if (!(error instanceof NotTextError)) throw error;
-    throw new UsageError(`${error.message}. Use --content-type for other bytes`, { cause: error });
+    throw new UsageError(`${error.message}. Use ${RAW_REMEDY}`, { cause: error });
   }
 }
 
