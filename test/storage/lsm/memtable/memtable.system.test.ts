@@ -48,8 +48,9 @@ test('memtable: a worker reads a frozen memtable in place, and zeroes it for its
   memtable.freeze();
   const { buffer, usedBytes } = memtable;
   const worker = new Worker(new URL('./attach-worker.js', import.meta.url), { workerData: { buffer, keys } });
-  const [contents] = (await once(worker, 'message')) as [AttachedContents];
-  await once(worker, 'exit');
+  // Both events can come in one turn of the event loop.
+  const [message] = await Promise.all([once(worker, 'message'), once(worker, 'exit')]);
+  const [contents] = message as [AttachedContents];
   assert.deepEqual(contents.forward, oracle.versions);
   assert.deepEqual(contents.backward, oracle.versions.toReversed());
   assert.ok(contents.found.every(Boolean));
