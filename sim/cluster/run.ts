@@ -11,7 +11,7 @@ import type { KeyFault } from './encryption/encrypting.js';
 import { EtcdWorkload } from './etcd/etcd-workload.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
-import { REPAIR_MS } from './faults/damage-tables.js';
+import { repairLimitMs } from './faults/damage-tables.js';
 import { checkBrokenLink } from './faults/broken-link.js';
 import { FilledDisks, REMOVALS } from './faults/filled-disks.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
@@ -481,7 +481,7 @@ async function live(
     splitting?.inflict(untilMs) ?? Promise.resolve(),
   ];
   // A repair that never ends must fail by its own rule, whose message names the table.
-  await scheduler.run(Promise.all(faulty), STUCK_MS + REPAIR_MS);
+  await scheduler.run(Promise.all(faulty), STUCK_MS + repairLimitMs(cluster));
   isUndone = true;
   await scheduler.runFor(Math.max(0, untilMs - scheduler.nowMs));
   cluster.healAll();

@@ -181,7 +181,7 @@ export class SimCluster {
   readonly #swarm: Swarm;
   readonly #ringBytes: number | 'smallest';
   readonly #queries: QuerySetup | undefined;
-  readonly #zones: ZoneLayout | undefined;
+  readonly zones: ZoneLayout | undefined;
   readonly #site: SiteSetup | undefined;
   /** Clients repeat their writes with an Idempotency-Key instead of a session. */
   usesIdempotencyKeys = false;
@@ -226,7 +226,7 @@ export class SimCluster {
   constructor(options: SimClusterOptions) {
     const { scheduler, prng, swarm, reached, ringBytes = 64 * 1024, backups, backupTuning } = options;
     this.#queries = options.queries;
-    this.#zones = options.zones;
+    this.zones = options.zones;
     this.#site = options.site;
     this.#ringBytes = ringBytes;
     this.backups = backups;
@@ -268,7 +268,7 @@ export class SimCluster {
 
   #newHost(name: string): Host {
     const host = new Host(name, SimMachine.inWorld(this.#scheduler, this.#prng.fork()));
-    if (this.#zones !== undefined && this.#zones.startsUnnamed !== true) host.zone = zoneOf(this.#zones, name);
+    if (this.zones !== undefined && this.zones.startsUnnamed !== true) host.zone = zoneOf(this.zones, name);
     host.machine.clock.jumpWall(this.#site?.skewMs ?? 0);
     return host;
   }
@@ -292,7 +292,7 @@ export class SimCluster {
    */
   #clockVoters(): readonly (readonly string[])[] | number {
     const { groups: partitions, replicationFactor, faults } = this.#swarm;
-    if (faults.has('node-change') || this.#zones !== undefined) return Math.max(MIN_NODES, replicationFactor);
+    if (faults.has('node-change') || this.zones !== undefined) return Math.max(MIN_NODES, replicationFactor);
     const members = this.#founders;
     if (replicationFactor === 1) return [members];
     // Most partitions share their voters, and the ceiling is computed for each set after each step.
@@ -313,7 +313,7 @@ export class SimCluster {
 
   #makeNetwork(): ClusterNetwork {
     const { hasMessageFaults, limits, workload, sealsBytes = 0 } = this.#swarm;
-    const zones = this.#zones;
+    const zones = this.zones;
     return new ClusterNetwork({
       // The first letter of a node's name is that of its cluster.
       roundTripMs: zones && ((a, b) => (a[0] === b[0] ? roundTripMs(zones, a, b) : null)),
@@ -442,7 +442,7 @@ export class SimCluster {
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       maxValueBytes: MAX_VALUE_BYTES,
       maxEntryBytes: this.#maxEntryBytes,
-      deadAfterMs: this.#zones === undefined ? DEAD_AFTER_MS : (this.#zones.deadAfterMs ?? Infinity),
+      deadAfterMs: this.zones === undefined ? DEAD_AFTER_MS : (this.zones.deadAfterMs ?? Infinity),
       disk,
       network: this.network.attach(name, machine),
       clock,
@@ -476,7 +476,7 @@ export class SimCluster {
           this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
-        ...(this.#zones === undefined && { tickMs: 10 }),
+        ...(this.zones === undefined && { tickMs: 10 }),
         createBlockCache: (bytes) => new CheckedBlockCache(bytes, (error) => this.#ended(host, machine, error)),
         readersStayMs: limits.readersStayMs,
         snapshotChunkBytes: limits.snapshotChunkBytes,

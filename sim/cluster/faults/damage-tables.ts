@@ -2,6 +2,7 @@ import type { Prng } from '../../prng.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { Host } from '../host.js';
 import type { SimCluster } from '../sim-cluster.js';
+import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
 import { DamagedTables, verifyTables } from './damaged-tables.js';
 import { joinAnew, restart, type Inflict } from './inflict.js';
 
@@ -10,8 +11,13 @@ import { joinAnew, restart, type Inflict } from './inflict.js';
  */
 const MIN_DAMAGED_MS = 1_000;
 /** Includes the time until all other faults have ended, and the longest pause between two attempts of a repair. */
-export const REPAIR_MS = 60_000;
+const REPAIR_MS = 60_000;
 const VERIFY_EVERY_MS = 300;
+
+/** A repair takes a round trip for each page, and simulated pages are so small that it may need hundreds. */
+export function repairLimitMs({ zones }: SimCluster): number {
+  return zones === undefined ? REPAIR_MS : ZONE_SLOWNESS * REPAIR_MS;
+}
 
 /**
  * Flips bits in one node's tables, while it runs or while it is down. No read may show wrong data, and the node
@@ -65,7 +71,7 @@ function isRepairable({ hosts }: SimCluster): boolean {
 
 /** Verifies the node's tables until all are intact. Gives up if the cluster loses what a repair needs. */
 async function awaitRepair(cluster: SimCluster, host: Host, damage: DamagedTables): Promise<void> {
-  for (let waitedMs = 0; waitedMs < REPAIR_MS; waitedMs += VERIFY_EVERY_MS) {
+  for (let waitedMs = 0; waitedMs < repairLimitMs(cluster); waitedMs += VERIFY_EVERY_MS) {
     if (host.damagedTables !== damage || host.isGone || !isRepairable(cluster)) return;
     const { running } = host;
     // The promise never settles if the node is killed.

@@ -184,8 +184,8 @@ export class MirrorWorld implements ClientWorld {
   }
 
   /** Runs the simulated time until the promise is settled. */
-  run<T>(promise: Promise<T>): Promise<T> {
-    return this.scheduler.run(promise, LIMIT_MS);
+  run<T>(promise: Promise<T>, extraMs = 0): Promise<T> {
+    return this.scheduler.run(promise, LIMIT_MS + extraMs);
   }
 
   pass(ms: number): Promise<void> {

@@ -16,6 +16,7 @@ import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
 import { Rooms } from '../rooms/rooms.js';
 import { FIRST_FEATURE_FAULT, ROOM_SEEDS, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.js';
 import { Splitting } from '../splits/splitting.js';
+import { repairLimitMs } from '../faults/damage-tables.js';
 import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
 import type { ZoneLoss } from '../zones/zoned-cluster.js';
 import { drawMirrorFaults, Infliction, type MirrorFault } from './mirror-faults.js';
@@ -240,7 +241,9 @@ async function live(
     inflicted.push(attached.inflict(keyFaults));
     if (splitting !== null) inflicted.push(splitting.inflict(untilMs));
   }
-  await world.run(Promise.all([scheduler.sleep(untilMs), inflictOnSites(world, ofSites), ...inflicted]));
+  const undone = Promise.all([scheduler.sleep(untilMs), inflictOnSites(world, ofSites), ...inflicted]);
+  // A repair that never ends must fail by its own rule, whose message names the table.
+  await world.run(undone, repairLimitMs(world.a.cluster));
   for (const { cluster } of world.sites) cluster.healAll();
   for (const { attached } of ofSites) attached.heal();
   await world.run(switching);
