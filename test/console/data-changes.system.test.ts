@@ -116,6 +116,24 @@ test('the console imports and restores a text that looks like the body of a JSON
   assert.equal((await read(opened, key)).headers.get('Content-Type'), 'text/plain');
 });
 
+test('the console does not restore bytes of a type that a node would parse as a JSON PUT', BROWSER, async (t) => {
+  const opened = await openSharedConsole(t);
+  const { page, cluster } = opened;
+  const [key, text, type] = ['form', '{"value":1}', 'application/x-www-form-urlencoded'];
+  await run(process.execPath, CAIRN, 'put', key, text, '--content-type', type, '--endpoints', cluster.endpoint('n1'));
+  const at = await put(opened, 'other', '1');
+  await put(opened, key, '2');
+  await show(opened, `key=${key}&at=${at}`);
+  await click(page, 'Restore');
+  await page.getByText(/Restored form|can't write bytes of the type/).waitFor();
+  assert.equal(await stored(opened, key), '2');
+
+  await page.getByRole('button', { name: 'Copy as curl' }).click();
+  await runCopiedCode(opened, 'curl', 'Restore it');
+  assert.equal(await stored(opened, key), text);
+  assert.equal((await read(opened, key)).headers.get('Content-Type'), type);
+});
+
 test('a restore of a group overwrites no binary value that has changed meanwhile', BROWSER, async (t) => {
   const opened = await openSharedConsole(t);
   const { page } = opened;

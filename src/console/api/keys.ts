@@ -2,6 +2,7 @@ import type { ClockSteps } from '../../base/clock-steps.js';
 import { query } from '../../client/management/calls.js';
 import { elements, exactText, members } from '../json/text.js';
 import { noteClockSteps, noteClusterTime } from './cluster-time.js';
+import { needsJsonBody } from './json-body.js';
 import { consistency } from './mirror.js';
 import { ApiError, request, requestJson, type RequestOptions } from './request.js';
 import { writeOnce, type Retries } from './write-once.js';
@@ -114,6 +115,11 @@ export function areEqualValues(a: Stored, b: Stored): boolean {
 export async function writeKey(key: string, value: string | Blob, options: PutOptions = {}): Promise<number> {
   const { contentType = '', ttlSeconds = null, ifRevision, retries } = options;
   const isJson = contentType === '';
+  // A node would parse the bytes, and might store only their member "value".
+  if (!isJson && needsJsonBody(contentType)) {
+    const problem = `A browser can't write bytes of the type ${contentType}.`;
+    throw new ApiError(0, 'unsupported_media_type', `${problem} Use “cairn put” or “cairn restore”.`);
+  }
   const ttl = ttlSeconds === null ? '' : `,"ttl":${ttlSeconds}`;
   // A raw value may look like the body of a JSON PUT, which a node otherwise takes for a mistake.
   const typeHeaders = isJson

@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals';
 import { shellWord } from '../../encoding/text/shell-word.js';
 import { query } from '../../client/management/calls.js';
+import { needsJsonBody } from '../api/json-body.js';
 import { keyPath, type RangeOptions } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { compact } from '../json/text.js';
@@ -90,15 +91,17 @@ export function restoreSnippets(key: string, at: number, contentType: string, tt
   const read = `curl -sSf ${authorization()}${shellWord(`${location.origin}${keyPath(key)}?raw=true&at=${at}`)}`;
   const put = curl('PUT', keyPath(key) + query({ ttl: contentType === '' ? null : ttlSeconds }));
   const expiry = ttlSeconds === null ? '' : `, ttlSeconds: ${ttlSeconds}`;
+  const command = cli(`restore ${keyWord(key)} --at ${at}`);
+  const headers = `-H ${shellWord(`Content-Type: ${contentType}`)} -H 'Prefer: handling=lenient'`;
+  const rawCurl = needsJsonBody(contentType)
+    ? `# Over HTTP, a node would parse bytes of this type as JSON.\n${command}`
+    : `${read} -o value \\\n  && ${put} ${headers} --data-binary @value`;
   return {
-    curl:
-      contentType === ''
-        ? `${bodyAround(read, ttlSeconds)} \\\n  | ${put} --data-binary @-`
-        : `${read} -o value \\\n  && ${put} -H ${shellWord(`Content-Type: ${contentType}`)} -H 'Prefer: handling=lenient' --data-binary @value`,
+    curl: contentType === '' ? `${bodyAround(read, ttlSeconds)} \\\n  | ${put} --data-binary @-` : rawCurl,
     typescript: typescript(
       `const then = await cairn.getRaw(${literal(key)}, { at: ${at} });\nif (then !== null) await cairn.putRaw(${literal(key)}, then.bytes, { contentType: then.contentType${expiry} });`,
     ),
-    cli: cli(`restore ${keyWord(key)} --at ${at}`),
+    cli: command,
   };
 }
 

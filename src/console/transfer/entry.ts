@@ -1,3 +1,4 @@
+import { needsJsonBody } from '../api/json-body.js';
 import { syntaxProblem } from '../json/syntax.js';
 import { exactText } from '../json/text.js';
 import { FileError } from './file-text.js';
@@ -21,8 +22,6 @@ export const OTHER_FORMATS = '“cairn import” also reads CSV, records without
 /** The wrappers that `cairn import` can unwrap. The pattern cannot match inside a string, where quotes are escaped. */
 const EXTENDED_JSON = /\{\s*"\$(?:oid|date|uuid|binary|number(?:Int|Long|Double|Decimal))"\s*:/;
 const MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
-/** With these types a node expects `{"value": ...}` in a PUT. */
-const JSON_BODY = /^\s*(?:application\/(?:json|x-www-form-urlencoded)\s*)?(?:;|$)/i;
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
 
 /** A line as docs/guides/import.md describes it. Throws a FileError. */
@@ -76,7 +75,7 @@ function valueOf(members: Members): Pick<Entry, 'value' | 'contentType'> {
     if (text === null || syntaxProblem(text) !== null) throw new Error('expected JSON in "valueBase64"');
     return { value: text, contentType: '' };
   }
-  if (JSON_BODY.test(contentType) || /[^ -~]/.test(contentType)) {
+  if (needsJsonBody(contentType) || /[^ -~]/.test(contentType)) {
     throw new Error(onlyByCommand(`bytes of the type ${JSON.stringify(contentType)}`));
   }
   return { value: bytes, contentType };

@@ -74,7 +74,8 @@ export const PUT: Operation<'put'> = {
         IDEMPOTENCY_KEY,
         header(
           'Prefer',
-          'with return=representation, the response includes the new value; with handling=lenient, a raw value may be {"value": ...}',
+          'with return=representation, the response includes the new value; ' +
+            'with handling=lenient, a raw value may be {"value": ...}',
         ),
       ],
       requestBody: {
