@@ -119,7 +119,7 @@ test('the console imports and restores a text that looks like the body of a JSON
 test('the console does not restore bytes of a type that a node would parse as a JSON PUT', BROWSER, async (t) => {
   const opened = await openSharedConsole(t);
   const { page, cluster } = opened;
-  const [key, text, type] = ['form', '{"value":1}', 'application/x-www-form-urlencoded'];
+  const [key, text, type] = ['form/a', '{"value":1}', 'application/x-www-form-urlencoded'];
   await run(process.execPath, CAIRN, 'put', key, text, '--content-type', type, '--endpoints', cluster.endpoint('n1'));
   const at = await put(opened, 'other', '1');
   await put(opened, key, '2');
@@ -132,6 +132,15 @@ test('the console does not restore bytes of a type that a node would parse as a 
   await runCopiedCode(opened, 'curl', 'Restore it');
   assert.equal(await stored(opened, key), text);
   assert.equal((await read(opened, key)).headers.get('Content-Type'), type);
+
+  await page.keyboard.press('Escape');
+  await put(opened, key, '3');
+  await put(opened, 'form/new', '4');
+  await show(opened, `prefix=form/&at=${at}`);
+  await click(page, 'Restore all');
+  await page.getByRole('button', { name: 'Restore 2 keys' }).click({ force: true });
+  await page.getByText("can't write the content type of form/a").first().waitFor();
+  assert.equal(await stored(opened, 'form/new'), '4');
 });
 
 test('a restore of a group overwrites no binary value that has changed meanwhile', BROWSER, async (t) => {

@@ -2,7 +2,7 @@ import type { ClockSteps } from '../../base/clock-steps.js';
 import { query } from '../../client/management/calls.js';
 import { elements, exactText, members } from '../json/text.js';
 import { noteClockSteps, noteClusterTime } from './cluster-time.js';
-import { needsJsonBody } from './json-body.js';
+import { isUnwritableType } from './json-body.js';
 import { consistency } from './mirror.js';
 import { ApiError, request, requestJson, type RequestOptions } from './request.js';
 import { writeOnce, type Retries } from './write-once.js';
@@ -116,7 +116,7 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
   const { contentType = '', ttlSeconds = null, ifRevision, retries } = options;
   const isJson = contentType === '';
   // A node would parse the bytes, and might store only their member "value".
-  if (!isJson && needsJsonBody(contentType)) {
+  if (isUnwritableType(contentType)) {
     const problem = `A browser can't write bytes of the type ${contentType}.`;
     throw new ApiError(0, 'unsupported_media_type', `${problem} Use “cairn put” or “cairn restore”.`);
   }

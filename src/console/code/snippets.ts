@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 import { shellWord } from '../../encoding/text/shell-word.js';
 import { query } from '../../client/management/calls.js';
-import { needsJsonBody } from '../api/json-body.js';
+import { isUnwritableType } from '../api/json-body.js';
 import { keyPath, type RangeOptions } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { compact } from '../json/text.js';
@@ -93,7 +93,7 @@ export function restoreSnippets(key: string, at: number, contentType: string, tt
   const expiry = ttlSeconds === null ? '' : `, ttlSeconds: ${ttlSeconds}`;
   const command = cli(`restore ${keyWord(key)} --at ${at}`);
   const headers = `-H ${shellWord(`Content-Type: ${contentType}`)} -H 'Prefer: handling=lenient'`;
-  const rawCurl = needsJsonBody(contentType)
+  const rawCurl = isUnwritableType(contentType)
     ? `# Over HTTP, a node would parse bytes of this type as JSON.\n${command}`
     : `${read} -o value \\\n  && ${put} ${headers} --data-binary @value`;
   return {

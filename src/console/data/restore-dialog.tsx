@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { shellWord } from '../../encoding/text/shell-word.js';
 import { timeMsOf } from '../api/cluster-time.js';
+import { isUnwritableType } from '../api/json-body.js';
 import { readKey, readRange, type Stored } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { writeOnce } from '../api/write-once.js';
@@ -51,7 +52,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
     <Confirm
       title={`Restore ${prefix === '' ? 'all keys' : prefix} to ${clockTime(timeMsOf(at))}`}
       action={number === 0 ? 'Restore' : `Restore ${count(number, 'key')}`}
-      blocked={found === null ? 'Comparing the keys' : whyNotRestored(number)}
+      blocked={found === null ? 'Comparing the keys' : whyNotRestored(restored)}
       onClose={onClose}
       onConfirm={async () => {
         await restoreGroup(restored, at);
@@ -67,7 +68,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       ) : (
         <Effects differences={found} />
       )}
-      {number > MAX_RESTORED && prefix !== '' && (
+      {number > 0 && whyNotRestored(restored) !== null && prefix !== '' && (
         <Code text={cli(`restore --prefix ${shellWord(prefix)} --at ${at}`)} />
       )}
     </Confirm>
@@ -101,11 +102,14 @@ function Effects({ differences }: { readonly differences: readonly Difference[] 
   );
 }
 
-function whyNotRestored(keys: number): string | null {
-  if (keys === 0) return 'There is nothing to restore';
-  return keys > MAX_RESTORED
-    ? `The console restores at most ${count(MAX_RESTORED, 'key')}. Choose a smaller group, or use cairn restore --prefix.`
-    : null;
+function whyNotRestored(restored: readonly Difference[]): string | null {
+  if (restored.length === 0) return 'There is nothing to restore';
+  if (restored.length > MAX_RESTORED)
+    return `The console restores at most ${count(MAX_RESTORED, 'key')}. Choose a smaller group, or use cairn restore --prefix.`;
+  const unwritable = restored.find(({ stored }) => stored !== null && isUnwritableType(stored.contentType));
+  return unwritable === undefined
+    ? null
+    : `A browser can't write the content type of ${visible(unwritable.key)}. Use cairn restore --prefix.`;
 }
 
 /** The keys that were written, deleted or created after `at`. */
