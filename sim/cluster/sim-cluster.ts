@@ -81,8 +81,11 @@ const REOPEN_POLL_MS = 1;
 /** The errors with which a node may reject its damaged log: a vote is lost, or may be lost. */
 const LOST_VOTE = /a vote is lost|expected a valid record|all that its only voter has written/;
 
-/** The error for a node with a new disk whose old member has not been removed yet. */
-const OLD_PLACE = /had another data directory/;
+/**
+ * The errors for a node with a new disk whose old member has not been removed yet. After a power loss, the old member
+ * counts as running until its connection breaks.
+ */
+const OLD_PLACE = /had another data directory|is running in this cluster already/;
 
 /** The errors with which an older release may refuse to start. */
 const OLD_RELEASE = /has data format|can run cluster version/;
