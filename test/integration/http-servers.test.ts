@@ -14,7 +14,7 @@ import { startServer, type ServerProcess } from './server-process.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const DESCRIPTORS = 256;
-/** The node holds up to 32 spare descriptors. In a shortage, the peer port may take 8 of them, and health checks 4. */
+/** The node holds 32 spare descriptors for files. In a shortage, the peer port may take 8 of them, and health checks 4. */
 const MIN_FOR_STORE = 20;
 /** A Node.js for which uWebSockets.js has no binary. */
 const STRANGE_NODE = preloading(

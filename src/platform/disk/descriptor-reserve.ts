@@ -21,6 +21,8 @@ import { PortConnections } from './port-connections.js';
 
 const MIN_SPARE = 8;
 const MAX_SPARE = 1024;
+/** The event loop of a thread has an epoll, an eventfd, an io_uring and both ends of a pipe. */
+const DESCRIPTORS_PER_THREAD = 5;
 /** The store waits this long for a descriptor if uWebSockets.js has taken the last one. */
 const POLL_INTERVAL_MS = 250;
 /** Counting takes a microsecond for each descriptor, so only every fourth poll counts them. */
@@ -58,6 +60,7 @@ export interface UngatedPort {
 export class DescriptorReserve {
   readonly #logger: Logger;
   readonly #countTables: () => number;
+  readonly #threads: number;
   readonly #spare: number[] = [];
   readonly #gated = new Map<PortConnections, PortUsers>();
   readonly #ungated = new Set<UngatedPort>();
@@ -75,7 +78,9 @@ export class DescriptorReserve {
   #isExhausted = false;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(logger: Logger, countTables: () => number) {
+  /** `threads` is the number of threads that start at their first use, which may be during a shortage. */
+  constructor(logger: Logger, countTables: () => number, threads: number) {
+    this.#threads = threads;
     this.#logger = logger;
     this.#countTables = countTables;
   }
@@ -124,6 +129,11 @@ export class DescriptorReserve {
     return Math.max(MIN_SPARE, Math.min(MAX_SPARE, Math.floor((this.#limit - this.#countTables()) / 8)));
   }
 
+  /** The part for threads shrinks with the rest of the reserve. */
+  get #heldCount(): number {
+    return this.#spareCount + Math.min(this.#spareCount, this.#threads * DESCRIPTORS_PER_THREAD);
+  }
+
   get #remedy(): string {
     const isStoreLarge = this.#countTables() >= this.#limit / 2;
     return isStoreLarge
@@ -144,12 +154,12 @@ export class DescriptorReserve {
   #probe(): void {
     if (this.#isShort || this.#timer === null) return;
     try {
-      if (this.#spare.length > 0) this.#release(this.#spareCount);
+      if (this.#spare.length > 0) this.#release(this.#heldCount);
       const lowest = openSync(devNull, 'r');
       closeSync(lowest);
       if (lowest + PLENTY < this.#limit) return;
-      const spareCount = this.#spareCount;
-      while (this.#spare.length < spareCount) this.#spare.push(openSync(devNull, 'r'));
+      const heldCount = this.#heldCount;
+      while (this.#spare.length < heldCount) this.#spare.push(openSync(devNull, 'r'));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'EMFILE' || code === 'ENFILE') this.#beginShortage();
@@ -173,7 +183,7 @@ export class DescriptorReserve {
     if (this.#timer === null) return;
     this.#isExhausted = free <= 0;
     // The margin expires, because the store alone may leave less than the margin free.
-    this.#isShort = free <= this.#spareCount * (this.#polls <= MARGIN_POLLS ? 1.25 : 1);
+    this.#isShort = free <= this.#heldCount * (this.#polls <= MARGIN_POLLS ? 1.25 : 1);
     if (this.#isShort) this.#warn(SHORTAGE);
     else if (this.#isReported) {
       this.#isReported = false;

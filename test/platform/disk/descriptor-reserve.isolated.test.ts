@@ -29,7 +29,7 @@ test('without /proc a reserve starts, and a shortage ends', { skip }, async (t) 
   open.mock.mockImplementationOnce(() => failWith('EMFILE'));
   syncBuiltinESMExports();
   try {
-    const reserve = new DescriptorReserve(SILENT_LOGGER, () => 0);
+    const reserve = new DescriptorReserve(SILENT_LOGGER, () => 0, 0);
     const told: boolean[] = [];
     reserve.watch({ pause: (isPaused) => void told.push(isPaused), closeConnections: () => undefined });
     reserve.start();
@@ -55,7 +55,7 @@ class LimitedProcess {
   readonly #sockets: Socket[] = [];
   #spare = 0;
 
-  constructor(t: TestContext, hasUngatedPort = true) {
+  constructor(t: TestContext, hasUngatedPort = true, threads = 0) {
     t.mock.timers.enable({ apis: ['setInterval'] });
     t.mock.method(fs, 'readFileSync', () => `Max open files ${LIMIT}`);
     t.mock.method(fs.promises, 'readFile', async () => `Max open files ${LIMIT}`);
@@ -69,7 +69,7 @@ class LimitedProcess {
       syncBuiltinESMExports();
     });
     const warn = (_fields: object, message: string): void => void this.warnings.push(message);
-    this.reserve = new DescriptorReserve({ ...SILENT_LOGGER, warn }, () => this.tables);
+    this.reserve = new DescriptorReserve({ ...SILENT_LOGGER, warn }, () => this.tables, threads);
     if (hasUngatedPort)
       this.reserve.watch({
         pause: (isPaused) => (this.isUngatedPaused = isPaused),
@@ -126,6 +126,16 @@ test(
     assert.equal(node.warnings.length, 2);
   },
 );
+
+test('a shortage leaves descriptors for the threads that start later, beside those for files', { skip }, async (t) => {
+  const node = new LimitedProcess(t, true, 3);
+  node.ungatedConnections = node.free;
+  await pass(t, 10_000);
+  assert.deepEqual([node.free, node.isUngatedPaused], [32 + 3 * 5, true]);
+  node.ungatedConnections = 0;
+  await pass(t, 1000);
+  assert.equal(node.reserve.problem, null);
+});
 
 test('an ungated port loses its connections before a port with few clients does', { skip }, async (t) => {
   const node = new LimitedProcess(t);
