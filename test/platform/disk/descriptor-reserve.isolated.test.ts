@@ -132,7 +132,7 @@ test('a shortage leaves descriptors for the threads that start later, beside tho
   node.ungatedConnections = node.free;
   await pass(t, 10_000);
   assert.deepEqual([node.free, node.isUngatedPaused], [32 + 3 * 5, true]);
-  node.ungatedConnections = 0;
+  node.ungatedConnections = 10;
   await pass(t, 1000);
   assert.equal(node.reserve.problem, null);
 });
