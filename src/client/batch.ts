@@ -8,7 +8,7 @@ import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/cod
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { BatchAttempts } from './batch-attempts.js';
 import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.js';
-import { BatchError, ClientError, invalid, withNameOf } from './errors.js';
+import { BatchError, ClientError, DeadlineError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, checkKeyCount, listOf, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
 import type { VersionsOf } from './pending-writes.js';
@@ -153,9 +153,12 @@ async function sendParts<Operation>(
     const asked = parts.find(({ route }) => route.ready !== null)?.route ?? calls.pool;
     if (mayHaveUser(asked)) {
       const { clock } = calls.ports;
-      const dueMs = clock.monotonicMs() + calls.limitsOf(given).deadlineMs;
+      const { deadlineMs } = calls.limitsOf(given);
+      const dueMs = clock.monotonicMs() + deadlineMs;
       const { write } = await readRights(calls, given, asked);
-      options = { ...given, deadlineMs: Math.max(1, Math.round(dueMs - clock.monotonicMs())) };
+      const leftMs = Math.ceil(dueMs - clock.monotonicMs());
+      if (leftMs <= 0) throw notSent(deadlineMs);
+      options = { ...given, deadlineMs: leftMs };
       // If a key is forbidden, a single node must reject the whole batch. Other nodes would write their parts.
       const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
       if (!mayWriteAll) return await sendPart(batch, { operations, route: asked }, options, true);
@@ -175,6 +178,11 @@ async function sendParts<Operation>(
   } finally {
     for (const { place } of parts) calls.order.end(place!);
   }
+}
+
+function notSent(deadlineMs: number): DeadlineError {
+  const message = `the deadline of ${deadlineMs} ms passed before the batch was sent`;
+  return new DeadlineError('deadline_exceeded', message, 'not_executed');
 }
 
 async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOptions): Promise<BatchResult[]> {

@@ -299,13 +299,13 @@ export class UnaryCall<T> implements Call, Expiring {
     this.#attemptedMs = nowMs;
     const ready = this.#pool.ready;
     if (ready !== null) {
-      this.#send(ready);
+      this.#send(ready, nowMs);
       return;
     }
     this.#pool.connect().then(
       (channel) => {
         if (this.#settled) return;
-        if (channel.usable) this.#send(channel);
+        if (channel.usable) this.#send(channel, this.#clock.monotonicMs());
         else this.#retry(unavailable(`${channel.endpoint} closed the connection`));
       },
       (error: ClientError) => {
@@ -317,7 +317,10 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   /** Runs in callbacks of connections and timers, where nobody could catch an encoding error. */
-  #send(channel: Channel): void {
+  #send(channel: Channel, nowMs: number): void {
+    // After a stall of this process, the deadline's timer is about to end the call. A write that is sent now would only
+    // make the outcome unknown.
+    if (nowMs >= this.#deadline.atMs) return;
     const { place } = this.#request;
     if (place?.order.mustWait(place, this.#pool, channel, this) === true) return;
     try {

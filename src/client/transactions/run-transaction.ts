@@ -79,7 +79,7 @@ export async function runTransaction<T>(
         if (!isOutdated) {
           turn.limitCommit();
           const sentMs = ports.clock.monotonicMs();
-          conflict = await calls.commit(changes, time.commitOptions);
+          conflict = await calls.commit(changes, time.commitOptions());
           if (conflict === null) {
             turn.committed(attempt);
             return outcome.result;
@@ -160,10 +160,11 @@ class TransactionTime {
     return { deadlineMs: this.#limits.deadlineMs, signal: this.#over.signal };
   }
 
-  /** The options of the commit, whose outcome is unknown when it is late. */
-  get commitOptions(): CallOptions {
+  /** Throws if no time is left. A function that blocks the event loop returns before the deadline's timer runs. */
+  commitOptions(): CallOptions {
     const { signal } = this.#limits;
-    const deadlineMs = Math.max(1, Math.round(this.#leftMs));
+    const deadlineMs = Math.ceil(this.#leftMs);
+    if (deadlineMs <= 0) throw this.#late();
     return signal === undefined ? { deadlineMs } : { deadlineMs, signal };
   }
 

@@ -4,17 +4,12 @@ import net from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { BinaryClient } from '../../../src/client/client.js';
-import {
-  ClientError,
-  CairnClient,
-  DeadlineError,
-  UnavailableError,
-  type ClientOptions,
-} from '../../../src/client/index.js';
+import { CairnClient, DeadlineError, UnavailableError, type ClientOptions } from '../../../src/client/index.js';
 import { encodeResponseFrame } from '../../../src/encoding/codec/client-protocol.js';
 import { NodeNetwork } from '../../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import { ManualClock, startServer } from '../../server/api/binary/harness.js';
+import { errorResponse, ScriptedCluster } from '../scripted-cluster.js';
 
 const HELLO = encodeResponseFrame({
   id: 1,
@@ -70,20 +65,21 @@ test('a busy node is not left: the others would only pass the work on to it', as
   assert.equal(other.service.tryGet(Buffer.from('a'), 0, 1), 'absent');
 });
 
-test('endpoints that are all unavailable are asked in turn, with pauses, until the deadline', async (t) => {
-  const servers = [await startServer(t), await startServer(t)];
-  for (const { service } of servers) service.writeError = new CairnError('unavailable', 'no quorum');
-  const client = clientOf(
-    t,
-    servers.map(({ server }) => server.port),
-    { deadlineMs: 300 },
-  );
-  // On a busy machine the deadline may come in the middle of the last attempt, whose outcome is unknown.
-  const attempts = await Promise.all(
-    Array.from({ length: 5 }, () => client.put('a', 1).catch((error: unknown) => error)),
-  );
-  assert.ok(attempts.every((error) => error instanceof ClientError));
-  assert.ok(attempts.some((error) => error instanceof UnavailableError && error.outcome === 'not_executed'));
+test('endpoints that are all unavailable are asked in turn, with pauses, until the deadline', async () => {
+  const cluster = new ScriptedCluster({ routing: false, deadlineMs: 15_000 });
+  const askedNodes: string[] = [];
+  cluster.respond = (_, node) => {
+    askedNodes.push(node);
+    return errorResponse('unavailable');
+  };
+  await assert.rejects(cluster.scheduler.run(cluster.client.put('a', 1)), {
+    name: 'UnavailableError',
+    outcome: 'not_executed',
+    message: 'the deadline of 15000 ms passed: unavailable',
+  });
+  assert.deepEqual(askedNodes.slice(0, 6), ['n1', 'n2', 'n3', 'n1', 'n2', 'n3']);
+  // Without pauses, there would be thousands of attempts.
+  assert.ok(askedNodes.length < 25, `${askedNodes.length} attempts`);
 });
 
 test('Rule timeout-means-unknown: when the connection is lost a read goes to the next endpoint, a write without retries stays unknown', async (t) => {
