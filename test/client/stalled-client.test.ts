@@ -1,4 +1,4 @@
-// When the client's process wakes from a stall, other callbacks may run before the timer of a deadline that has passed.
+// When the client's process wakes from a stall, its timers are overdue, and may run before or after other callbacks.
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -54,4 +54,20 @@ test('a transaction whose function blocks past the deadline does not commit', as
   });
   await assert.rejects(cluster.scheduler.run(transaction), { name: 'DeadlineError', outcome: 'not_executed' });
   assert.equal(cluster.requests.length, 0);
+});
+
+test('a stall does not use up the time limit of the token function', async (t) => {
+  const wakeMs = 6000;
+  const token = async (): Promise<string> => {
+    await cluster.scheduler.sleep(wakeMs + 1);
+    return 'token';
+  };
+  const cluster = new ScriptedCluster({ token, tls: false, routing: false, connectTimeoutMs: 5000 });
+  const { clock, scheduler, client } = cluster;
+  const setTimer = clock.setTimer.bind(clock);
+  t.mock.method(clock, 'setTimer', (delayMs: number, callback: () => void) =>
+    setTimer(Math.max(delayMs, wakeMs - scheduler.nowMs), callback),
+  );
+  await scheduler.run(client.put('a', 1));
+  assert.equal(cluster.requests.length, 1);
 });

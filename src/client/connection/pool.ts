@@ -1,16 +1,14 @@
-import { isError } from '../../base/error-message.js';
 import { backOffMs } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
 import type { Channel, ChannelOptions, Connecting, ServerHello } from './channel.js';
 import type { ClientPorts } from '../client-ports.js';
 import { compareEndpoints } from './compare-endpoints.js';
-import { unavailable, AuthError, type ClientError } from '../errors.js';
+import { unavailable, type ClientError } from '../errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
-import { found } from '../found.js';
 import { KnownAddresses } from './known-addresses.js';
 import { isPeerOf, type KnownCluster } from './known-cluster.js';
 import { connectWithin } from './learned-channel.js';
 import type { Token } from '../options.js';
+import { requestToken, type TokenRequest } from './token-request.js';
 
 /**
  * How long an endpoint is tried before the next one is tried too. The first connection waits longer, to respect the
@@ -295,46 +293,4 @@ function onlyToPeerOf(avoided: ServerHello, attempt: Connecting): Connecting {
     return opened;
   });
   return { channel, cancel: (cause) => attempt.cancel(cause) };
-}
-
-/** A token that is being asked for. */
-interface TokenRequest {
-  /** Rejects with an AuthError, or an UnavailableError after `cancel`. */
-  readonly token: Promise<string>;
-  cancel(cause: Error): void;
-}
-
-/** The token for a new connection; '' for none. */
-function requestToken(given: Token | undefined, clock: Clock, timeoutMs: number): TokenRequest {
-  if (typeof given !== 'function') return { token: Promise.resolve(given?.trim() ?? ''), cancel: () => undefined };
-  let cancel: TokenRequest['cancel'] = () => undefined;
-  const token = new Promise<string>((resolve, reject) => {
-    const timer = clock.setTimer(timeoutMs, () => reject(noToken(`a token within ${timeoutMs} ms, found none`)));
-    cancel = (cause) => {
-      timer.cancel();
-      reject(unavailable(cause.message, cause));
-    };
-    void called(given)
-      .then(resolve, reject)
-      .finally(() => timer.cancel());
-  });
-  return { token, cancel };
-}
-
-async function called(given: () => unknown): Promise<string> {
-  let text: unknown;
-  try {
-    text = await given();
-  } catch (cause) {
-    const reason = isError(cause) ? cause.message : found(cause);
-    throw noToken(`a token, found an error: ${reason}`, cause);
-  }
-  // A token that was read from a file usually ends with a newline.
-  if (typeof text === 'string') return text.trim();
-  throw noToken(`a string, found ${found(text)}`);
-}
-
-function noToken(problem: string, cause?: unknown): AuthError {
-  const message = `options.token: expected the function to return ${problem}`;
-  return new AuthError('unauthenticated', message, 'refused', cause === undefined ? {} : { cause });
 }
