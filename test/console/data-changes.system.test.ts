@@ -106,7 +106,8 @@ test('the console imports and restores a text that looks like the body of a JSON
   await put(opened, key, '2');
   await show(opened, `key=${key}&at=${at}`);
   await click(page, 'Restore');
-  await until('the text is restored', async () => (await stored(opened, key)) === text);
+  await page.getByText(`Restored ${key}`).waitFor();
+  assert.equal(await stored(opened, key), text);
 
   await put(opened, key, '3');
   await show(opened, `key=${key}&at=${at}`);

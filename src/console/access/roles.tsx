@@ -10,7 +10,7 @@ import { Entry, EntryList } from '../parts/entry-list.js';
 import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
 import { Empty } from '../parts/states.js';
 import { count, visible } from '../parts/text.js';
-import { addressOf, change, route } from '../state/address.js';
+import { addressOf, changeIfStillAt, route } from '../state/address.js';
 import { useAccessBlocked } from '../state/session.js';
 import { sayChanged, useEntries, type Tagged } from './changes.js';
 import { RemoveDialog } from './remove-dialog.js';
@@ -34,7 +34,8 @@ export function Roles(): JSX.Element {
   const blocked = useAccessBlocked('admin');
   const [isNew, setNew] = useState(false);
   const [removed, setRemoved] = useState<Tagged<Role> | null>(null);
-  const { name } = route.value;
+  const shown = route.value;
+  const { name } = shown;
   const open = roles.value?.find((role) => role.name === name);
   // The list is outdated after a change, and after a conflict too.
   const close = (): void => {
@@ -66,7 +67,7 @@ export function Roles(): JSX.Element {
           return (
             <Entry
               name={role.name}
-              address={addressOf({ ...route.value, name: role.name })}
+              address={addressOf({ ...shown, name: role.name })}
               label={owners !== undefined && <span class="label">{count(owners, 'user')}</span>}
               detail={roleText(role)}
             >
@@ -87,7 +88,7 @@ export function Roles(): JSX.Element {
           role={open}
           blocked={blocked}
           onClose={() => {
-            change({ name: undefined });
+            changeIfStillAt(shown, { name: undefined });
             roles.again();
           }}
         />

@@ -12,7 +12,7 @@ import { Dialog } from '../parts/dialog.js';
 import { Entry, EntryList } from '../parts/entry-list.js';
 import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
 import { describedError, Empty, Failure, Loading } from '../parts/states.js';
-import { addressOf, change, route } from '../state/address.js';
+import { addressOf, changeIfStillAt, route } from '../state/address.js';
 import { useAccessBlocked } from '../state/session.js';
 import { sayChanged, useEntries, type Tagged } from './changes.js';
 import { PasswordDialog } from './password-dialog.js';
@@ -37,7 +37,8 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
   const blocked = useAccessBlocked('admin');
   const [dialog, setDialog] = useState<'new' | readonly ['password' | 'right' | 'delete', Tagged<User>] | null>(null);
   const [action, chosen] = dialog === null || dialog === 'new' ? [] : dialog;
-  const { name } = route.value;
+  const shown = route.value;
+  const { name } = shown;
   const open = users.value?.find((user) => user.name === name);
   // The list is outdated after a change, and after a conflict too.
   const close = (): void => {
@@ -66,7 +67,7 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
         render={(user) => (
           <Entry
             name={user.name}
-            address={addressOf({ ...route.value, name: user.name })}
+            address={addressOf({ ...shown, name: user.name })}
             label={user.name === self && <span class="label moving">you</span>}
             detail={`${user.roles.join(', ') || 'No roles'}${user.hasPassword ? '' : ' · no password'}`}
           >
@@ -98,7 +99,7 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
           user={open}
           blocked={blocked}
           onClose={() => {
-            change({ name: undefined });
+            changeIfStillAt(shown, { name: undefined });
             users.again();
           }}
         />

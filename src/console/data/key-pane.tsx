@@ -23,7 +23,7 @@ import { Empty, Failure, Loading } from '../parts/states.js';
 import { showToast, showError } from '../parts/toasts.js';
 import { ago, bytes, clockTime, duration } from '../parts/text.js';
 import { shortcuts } from '../parts/shortcuts.js';
-import { change } from '../state/address.js';
+import { changeIfStillAt, route } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
 import type { Activity } from './activity.js';
 import { ExpiryDialog } from './expiry-dialog.js';
@@ -243,17 +243,15 @@ async function remove(open: OpenKey): Promise<void> {
 }
 
 async function restore(open: OpenKey, at: number, present: OpenKey): Promise<void> {
+  const start = route.peek();
   const wasCompared = present.state.peek() === 'ready';
   const replaced = wasCompared ? present.stored.peek() : await readKey(open.key);
-  const revision = await restoreKey(open.key, open.stored.peek(), replaced?.revision ?? 0, at).catch(
-    (error: unknown) => {
-      if (wasCompared) void present.load();
-      throw error;
-    },
-  );
+  const revision = await restoreKey(open.key, open.stored.peek(), replaced?.revision ?? 0, at).finally(() => {
+    if (wasCompared) void present.load();
+  });
   const restored = { replaced, revision };
   void refreshTree();
-  change({ at: undefined });
+  changeIfStillAt(start, { at: undefined });
   sayUndoable(open, `Restored ${open.key} to its state at ${clockTime(timeMsOf(at))}`, restored);
 }
 

@@ -173,7 +173,7 @@ function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.El
         onDeleted();
         showToast(`Deleted ${count(total, 'key')}`, {
           label: 'See them as they were',
-          run: () => change({ at: found.revision, prefix, key: undefined }),
+          run: () => change({ view: 'data', at: found.revision, prefix, key: undefined }),
         });
       }}
     >

@@ -11,7 +11,7 @@ import { Confirm } from '../parts/confirm.js';
 import { showToast } from '../parts/toasts.js';
 import { clockTime, count, visible } from '../parts/text.js';
 import { describedError, Pending } from '../parts/states.js';
-import { change } from '../state/address.js';
+import { changeIfStillAt, route } from '../state/address.js';
 import { useLoaded } from '../state/poll.js';
 import { isPastExpiry, restoreKey, secondsLeft } from './open-key.js';
 import { refreshTree } from './tree.js';
@@ -55,8 +55,9 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       blocked={found === null ? 'Comparing the keys' : whyNotRestored(restored)}
       onClose={onClose}
       onConfirm={async () => {
+        const start = route.peek();
         await restoreGroup(restored, at);
-        change({ at: undefined });
+        changeIfStillAt(start, { at: undefined });
         void refreshTree();
         showToast(`Restored ${count(number, 'key')}`);
       }}

@@ -53,12 +53,14 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
     try {
       await refuseExisting(form.name);
       made = (await send(createFeedCall(form.name, definition))).secret;
-    } finally {
-      isSent.current = made !== undefined;
+    } catch (error) {
+      isSent.current = false;
+      throw error;
     }
     onCreated();
-    if (made === undefined) showToast(`Created the feed ${form.name}`);
-    else setSecret(made);
+    if (made !== undefined) return setSecret(made);
+    showToast(`Created the feed ${form.name}`);
+    onClose();
   };
   return (
     <Confirm

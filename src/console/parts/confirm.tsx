@@ -1,4 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact';
+import { useRef } from 'preact/hooks';
 import type { Snippets } from '../code/snippets.js';
 import { SameAsCode } from '../code/code-block.js';
 import { useSubmit } from '../state/use-submit.js';
@@ -22,15 +23,24 @@ interface ConfirmProps {
 /** Asks for confirmation before an action. If the action fails, the dialog stays open and shows the error. */
 export function Confirm(props: ConfirmProps): JSX.Element {
   const { title, children, action, isDangerous = false, blocked = null, snippets, onConfirm, onClose } = props;
-  const { isBusy, error, onSubmit } = useSubmit(() => onConfirm().then(onClose));
+  const wasCancelled = useRef(false);
+  const cancel = (): void => {
+    wasCancelled.current = true;
+    onClose();
+  };
+  const { isBusy, error, onSubmit } = useSubmit(async () => {
+    await onConfirm();
+    // A second call would close the dialog that the user has opened while waiting.
+    if (!wasCancelled.current) onClose();
+  });
   return (
-    <Dialog title={title} onClose={onClose}>
+    <Dialog title={title} onClose={cancel}>
       <form onSubmit={onSubmit}>
         <div class="prose">{children}</div>
         {error !== null && <Failure error={error} isSmall />}
         {snippets !== undefined && <SameAsCode snippets={snippets} />}
         <footer class="dialog-actions">
-          <Button onClick={onClose}>Cancel</Button>
+          <Button onClick={cancel}>Cancel</Button>
           <Button type="submit" kind={isDangerous ? 'danger' : 'primary'} isBusy={isBusy} blocked={blocked}>
             {action}
           </Button>

@@ -9,7 +9,7 @@ import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
 import { count, visible } from '../parts/text.js';
 import { showToast } from '../parts/toasts.js';
-import { go } from '../state/address.js';
+import { changeIfStillAt, route } from '../state/address.js';
 import { currentSchemas, readSchemasAgain } from './current-schemas.js';
 
 const MODES: Readonly<Record<SchemaMode, string>> = {
@@ -86,9 +86,10 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
       snippets={deleteSchemaSnippets(prefix)}
       onClose={onClose}
       onConfirm={async () => {
+        const start = route.peek();
         const done = await changeSchema(calls.deleteSchema(prefix), shown);
         onDeleted();
-        go({ view: 'schemas' });
+        changeIfStillAt(start, { name: undefined });
         showToast(sentenceOf(`Deleted the schema of ${visible(prefix)}`, done), { label: 'Undo', run: undo });
       }}
     >

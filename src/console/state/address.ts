@@ -68,15 +68,19 @@ export function go(next: Route, how: 'new' | 'replace' = 'new'): void {
   hash.value = address;
 }
 
-/** Changes some members. `undefined` removes one. */
-export function change(
-  members: { readonly [Name in keyof Route]?: Route[Name] | undefined },
-  how?: 'new' | 'replace',
-): void {
+/** Some members of a route. `undefined` removes one. */
+type RouteChange = { readonly [Name in keyof Route]?: Route[Name] | undefined };
+
+export function change(members: RouteChange, how?: 'new' | 'replace'): void {
   // `route` learns of a followed link only with `hashchange`, and the answer to a request can come
   // before that.
   const next = Object.fromEntries(
     Object.entries({ ...routeOf(location.hash), ...members }).filter(([, value]) => value !== undefined),
   );
   go(next as unknown as Route, how);
+}
+
+/** Changes the route after a request that began at `start`, unless the user has navigated while waiting. */
+export function changeIfStillAt(start: Route, members: RouteChange): void {
+  if (addressOf(routeOf(location.hash)) === addressOf(start)) change(members);
 }
