@@ -55,6 +55,24 @@ function click(page: Page, name: string): Promise<void> {
   return page.getByRole('button', { name, exact: true }).click();
 }
 
+function scrollToKey(page: Page, name: string): Promise<void> {
+  const list = page.getByRole('list', { name: 'Keys' });
+  return until(`the key ${name} is in sight`, async () => {
+    assert.deepEqual(await page.locator('.pane-body').getByRole('alert').allInnerTexts(), []);
+    await list.evaluateAll((lists) => lists.forEach((element) => element.scrollTo(0, element.scrollHeight)));
+    return list.getByText(name).isVisible();
+  });
+}
+
+/** Writes and compacts until the history no longer has `revision`. */
+function outliveHistory(opened: ConsolePage, revision: number): Promise<void> {
+  return until('the history has moved on', async () => {
+    await put(opened, 'busy', '1');
+    await fetch(`${opened.origin}/api/v1/compact`, { method: 'POST' });
+    return (await opened.cluster.call('n1', 'GET', `/api/v1/kv/busy?at=${revision}`)).status === 410;
+  });
+}
+
 /** The node executes the write, and the page gets no response. */
 async function loseResponse(route: Route): Promise<void> {
   await route.fetch();
@@ -252,14 +270,9 @@ test('a new key is typed at once, and a double click on Create does not delete i
 
 test('Undo works for keys whose last write has left the history', BROWSER, async (t) => {
   const opened = await openConsole(t, { environment: { CAIRN_HISTORY_WINDOW: '1s' } });
-  const { page, cluster } = opened;
+  const { page } = opened;
   await put(opened, 'saved', '1');
-  const at = await put(opened, 'deleted', binary(0, 255));
-  await until('the history has moved on', async () => {
-    await put(opened, 'busy', '1');
-    await fetch(`${opened.origin}/api/v1/compact`, { method: 'POST' });
-    return (await cluster.call('n1', 'GET', `/api/v1/kv/deleted?at=${at}`)).status === 410;
-  });
+  await outliveHistory(opened, await put(opened, 'deleted', binary(0, 255)));
   await show(opened, 'key=saved');
   await replaceText(page.getByRole('textbox', { name: 'Value of saved' }), '2');
   await click(page, 'Save');
@@ -310,15 +323,44 @@ test('a table that is scrolled past its first page follows changes, and keeps it
   await putMany(opened, 'long/', 300);
   await show(opened, 'prefix=long/');
   const list = page.getByRole('list', { name: 'Keys' });
-  await until('the last key is in sight', async () => {
-    await list.evaluate((element) => element.scrollTo(0, element.scrollHeight));
-    return list.getByText('0299').isVisible();
-  });
+  await scrollToKey(page, '0299');
   await put(opened, 'long/0298', '"changed"');
   await list.getByText('"changed"').waitFor();
   await cluster.call('n1', 'DELETE', '/api/v1/kv/long/0297');
   await list.getByText('0297').waitFor({ state: 'detached' });
   assert.ok(await list.getByText('0299').isVisible());
+
+  // The table has been read again in one large page, and continues with small ones.
+  await putMany(opened, 'long/more', 100);
+  await scrollToKey(page, 'more0099');
+});
+
+test('a table keeps the rows that were scrolled to during a slow refresh', BROWSER, async (t) => {
+  const opened = await openSharedConsole(t);
+  const { page } = opened;
+  await putMany(opened, 'slow/', 300);
+  await show(opened, 'prefix=slow/');
+  const table = page.getByRole('region', { name: 'prefix slow/' });
+  await table.getByText('0000').waitFor();
+  const refresh = Promise.withResolvers<Route>();
+  await page.route(/range\?prefix=slow%2F&limit=\d+$/, refresh.resolve, { times: 1 });
+  await put(opened, 'slow/0000', '"refreshed"');
+  const held = await refresh.promise;
+  await scrollToKey(page, '0299');
+  await put(opened, 'slow/0298', '"changed"');
+  await held.continue();
+  await table.getByText('"changed"').waitFor();
+});
+
+test('a table continues after its first page has left the history', BROWSER, async (t) => {
+  const opened = await openConsole(t, { environment: { CAIRN_HISTORY_WINDOW: '1s' } });
+  const { page } = opened;
+  await putMany(opened, 'idle/', 300);
+  await outliveHistory(opened, await put(opened, 'busy', '1'));
+  await show(opened, 'prefix=idle/');
+  await page.getByRole('region', { name: 'prefix idle/' }).getByText('0000').waitFor();
+  await outliveHistory(opened, await put(opened, 'busy', '1'));
+  await scrollToKey(page, '0299');
 });
 
 test('a save finds out what became of a write whose response was lost', BROWSER, async (t) => {

@@ -45,6 +45,8 @@ export interface RangeOptions {
   readonly keysOnly?: boolean;
   readonly at?: number | undefined;
   readonly cursor?: string | undefined;
+  /** A cursor of which only the position counts. It never expires, and the other options may change. */
+  readonly after?: string;
 }
 
 export interface PutOptions {

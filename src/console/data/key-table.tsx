@@ -45,6 +45,8 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   /** Null while a read is under way. */
   const [pauseMs, setPauseMs] = useState<number | null>(null);
   const requestedCursor = useRef<string | null>(null);
+  const shown = useRef(loaded);
+  shown.current = loaded;
   const now = useNow();
   const blocked = useBlocked('write', { prefix });
 
@@ -56,8 +58,8 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
     setError(null);
     setPauseMs(null);
     const startedMs = performance.now();
-    const rows = loaded !== null && loaded.at === at ? loaded.items.length + loaded.unreadable : 0;
-    readRows(prefix, at, rows, stopped.signal).then(
+    const shownRows = (): number => (shown.current !== null && shown.current.at === at ? rowCount(shown.current) : 0);
+    readRows(prefix, at, shownRows, stopped.signal).then(
       (next) => {
         setLoaded(next);
         setPauseMs(Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - startedMs)));
@@ -89,16 +91,17 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
     return () => clearTimeout(timer);
   }, [at, pauseMs, attempt, newest > seen.current]);
 
-  const cursor = loaded?.cursor ?? null;
+  const { cursor = null, at: loadedAt } = loaded ?? {};
   const more = useCallback(() => {
     if (cursor === null || requestedCursor.current === cursor) return;
     requestedCursor.current = cursor;
-    readRange({ prefix, at, limit: PAGE_KEYS, cursor })
+    // The cursor may come from a page of another size, or from a snapshot that has left the history.
+    readRange({ prefix, at: loadedAt, limit: PAGE_KEYS, after: cursor })
       .then((next) => {
         setLoaded((last) => (last?.cursor === cursor ? withPage(last, next) : last));
       }, setError)
       .finally(() => (requestedCursor.current = null));
-  }, [prefix, at, cursor]);
+  }, [prefix, loadedAt, cursor]);
 
   if (!isMirrored(prefix)) {
     return (
@@ -163,14 +166,23 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   );
 }
 
-/** Reads a page, or as many pages as it takes to have `rows` rows again, from one snapshot. */
-async function readRows(prefix: string, at: number | undefined, rows: number, signal: AbortSignal): Promise<Loaded> {
+/** Reads as many rows as are shown, and at least a page, from one snapshot. The user may scroll on meanwhile. */
+async function readRows(
+  prefix: string,
+  at: number | undefined,
+  shownRows: () => number,
+  signal: AbortSignal,
+): Promise<Loaded> {
   let loaded: Loaded = { at, items: [], cursor: null, unreadable: 0 };
-  const limit = Math.min(Math.max(rows, PAGE_KEYS), MAX_PAGE_KEYS);
+  const limit = Math.min(Math.max(shownRows(), PAGE_KEYS), MAX_PAGE_KEYS);
   do {
     loaded = withPage(loaded, await readRange({ prefix, at, limit, cursor: loaded.cursor ?? undefined }, signal));
-  } while (loaded.cursor !== null && loaded.items.length + loaded.unreadable < rows);
+  } while (loaded.cursor !== null && rowCount(loaded) < shownRows());
   return loaded;
+}
+
+function rowCount({ items, unreadable }: Loaded): number {
+  return items.length + unreadable;
 }
 
 function withPage(loaded: Loaded, { items, cursor, unreadable }: KeyPage): Loaded {
