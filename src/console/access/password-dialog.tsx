@@ -29,9 +29,9 @@ export function PasswordDialog({ name, isOwn, etag = '*', onSaved, onClose }: Pa
       if (!(error instanceof ApiError) || error.details['path'] !== '/currentPassword') throw error;
       throw new ApiError(error.status, 'wrong_password', 'the current password is wrong');
     });
-    sayChanged(`${name} has a new password`, done);
-    // The change has ended this login too.
+    // The change has ended this login too, and the lists need a login when they are read again.
     if (isOwn) await logIn(name, password).catch(() => (isLoginNeeded.value = true));
+    sayChanged(`${name} has a new password`, done);
     onSaved?.();
   };
   return (

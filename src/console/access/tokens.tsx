@@ -13,9 +13,11 @@ import { Entry, EntryList } from '../parts/entry-list.js';
 import { Field } from '../parts/fields.js';
 import { Empty } from '../parts/states.js';
 import { ago, clockTime, roughly, visible } from '../parts/text.js';
+import { showWarning } from '../parts/toasts.js';
 import { useLoaded, usePolled } from '../state/poll.js';
 import { useAccessBlocked } from '../state/session.js';
-import { sayChanged } from './changes.js';
+import { useIsMounted } from '../state/use-is-mounted.js';
+import { sayChanged, useRefreshAfterChanges } from './changes.js';
 import { RemoveDialog } from './remove-dialog.js';
 
 const EVERY_MS = 10_000;
@@ -34,6 +36,7 @@ async function readNewestFirst(signal: AbortSignal): Promise<readonly Token[]> {
 /** An administrator sees the tokens of all users, the others their own. */
 export function Tokens({ self }: { readonly self: string }): JSX.Element {
   const tokens = usePolled(readNewestFirst, EVERY_MS);
+  useRefreshAfterChanges(tokens.again);
   const blocked = useAccessBlocked(null);
   const adminBlocked = useAccessBlocked('admin');
   const [dialog, setDialog] = useState<'new' | 'end-all' | null>(null);
@@ -160,6 +163,7 @@ function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogProps): J
     useLoaded(isAdmin ? (signal) => send(calls.listAccess('users'), { signal }) : null, [isAdmin]).value?.items ?? [];
   const [created, setCreated] = useState<NewToken | null>(null);
   const isSent = useRef(false);
+  const isMounted = useIsMounted();
 
   if (created !== null) return <ShownOnce created={created} onClose={onClose} />;
   const wanted = { user, note, ttl: Math.round(Number(days) * DAY_SECONDS) };
@@ -181,6 +185,7 @@ function TokenDialog({ self, isAdmin, onCreated, onClose }: TokenDialogProps): J
           throw error;
         }
         onCreated();
+        if (!isMounted()) showWarning('You left before the new token was shown. Revoke it, and create another one.');
       }}
     >
       <Field label="What it is for" value={note} onInput={setNote} placeholder="nightly job" isFirst />

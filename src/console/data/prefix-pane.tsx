@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { timeMsOf } from '../api/cluster-time.js';
 import { countDeletable, countKeys, deletePrefix } from '../api/keys.js';
 import { CodeButton } from '../code/code-button.js';
@@ -47,6 +47,7 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
   };
 
   useEffect(() => setNumber(null), [at]);
+  useLayoutEffect(() => setDialog((open) => (open === 'restore' ? null : open)), [at]);
   useEffect(() => {
     const stopped = new AbortController();
     countKeys(prefix, at, stopped.signal).then(setNumber, () => {

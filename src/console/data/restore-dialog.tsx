@@ -11,8 +11,9 @@ import { Confirm } from '../parts/confirm.js';
 import { showToast } from '../parts/toasts.js';
 import { clockTime, count, visible } from '../parts/text.js';
 import { describedError, Pending } from '../parts/states.js';
-import { changeIfStillAt, route } from '../state/address.js';
+import { change } from '../state/address.js';
 import { useLoaded } from '../state/poll.js';
+import { useIsMounted } from '../state/use-is-mounted.js';
 import { isPastExpiry, restoreKey, secondsLeft } from './open-key.js';
 import { refreshTree } from './tree.js';
 
@@ -48,6 +49,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
   const { value: found, error } = useLoaded((signal) => differencesSince(prefix, at, signal), [prefix, at]);
   const restored = found?.filter(({ effect }) => effect !== 'leaves out') ?? [];
   const number = restored.length;
+  const isMounted = useIsMounted();
   return (
     <Confirm
       title={`Restore ${prefix === '' ? 'all keys' : prefix} to ${clockTime(timeMsOf(at))}`}
@@ -55,9 +57,8 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       blocked={found === null ? 'Comparing the keys' : whyNotRestored(restored)}
       onClose={onClose}
       onConfirm={async () => {
-        const start = route.peek();
         await restoreGroup(restored, at);
-        changeIfStillAt(start, { at: undefined });
+        if (isMounted()) change({ at: undefined });
         void refreshTree();
         showToast(`Restored ${count(number, 'key')}`);
       }}

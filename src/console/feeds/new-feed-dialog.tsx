@@ -8,7 +8,8 @@ import { Notice } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
 import { S3Fields } from '../parts/s3-fields.js';
 import { visible } from '../parts/text.js';
-import { showToast } from '../parts/toasts.js';
+import { showToast, showWarning } from '../parts/toasts.js';
+import { useIsMounted } from '../state/use-is-mounted.js';
 import { ApiError, send } from '../api/request.js';
 import {
   asShown,
@@ -38,6 +39,7 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
   const [typed, setTyped] = useState(EMPTY_FORM);
   const [secret, setSecret] = useState<string | null>(null);
   const isSent = useRef(false);
+  const isMounted = useIsMounted();
   const form = asShown(typed);
   if (secret !== null) return <ShownOnce name={form.name} secret={secret} onClose={onClose} />;
 
@@ -58,9 +60,11 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
       throw error;
     }
     onCreated();
-    if (made !== undefined) return setSecret(made);
-    showToast(`Created the feed ${form.name}`);
-    onClose();
+    if (made === undefined) {
+      showToast(`Created the feed ${form.name}`);
+      onClose();
+    } else if (isMounted()) setSecret(made);
+    else showWarning(`You left before the secret of ${form.name} was shown. Delete the feed, and create it again.`);
   };
   return (
     <Confirm

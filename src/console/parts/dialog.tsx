@@ -27,6 +27,8 @@ export function Dialog({ title, onClose, children, isWide = false }: DialogProps
         event.preventDefault();
         onClose();
       }}
+      // Chromium closes a dialog at the second Esc, even if `onClose` has refused.
+      onClose={() => dialog.current?.isConnected === true && dialog.current.showModal()}
       onPointerDown={(event) => {
         if (event.target === dialog.current) onClose();
       }}

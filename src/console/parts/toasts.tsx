@@ -22,7 +22,11 @@ export function showToast(text: string, action?: Toast['action']): void {
 
 export function showError(error: unknown): void {
   const { title, text } = describedError(error);
-  add({ text: `${title}: ${text}`, isError: true });
+  showWarning(`${title}: ${text}`);
+}
+
+export function showWarning(text: string): void {
+  add({ text, isError: true });
 }
 
 function add(toast: Omit<Toast, 'id'>): void {

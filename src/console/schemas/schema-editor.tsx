@@ -85,6 +85,10 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
   const otherMode = stored?.mode === 'warn' ? 'enforce' : 'warn';
   const close = (): void => setDialog(null);
   const discard = (): void => setDraft(prefix, null);
+  // The user may close a dialog and type on while its request is under way.
+  const discardUnlessEdited = (): void => {
+    if (drafts.peek().get(prefix)?.text === draft?.text) discard();
+  };
   useEffect(() => shortcuts({ 'mod+s': () => setDialog('save'), Escape: () => go({ view: 'schemas' }) }), []);
   return (
     <>
@@ -151,7 +155,7 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
           replaced={stored}
           mode={stored?.mode ?? 'enforce'}
           blocked={saveBlocked}
-          onSaved={discard}
+          onSaved={discardUnlessEdited}
           onClose={close}
         />
       )}
@@ -166,7 +170,7 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
         />
       )}
       {dialog === 'delete' && stored !== undefined && (
-        <DeleteSchemaDialog schema={stored} blocked={blocked} onDeleted={discard} onClose={close} />
+        <DeleteSchemaDialog schema={stored} blocked={blocked} onDeleted={discardUnlessEdited} onClose={close} />
       )}
     </>
   );
