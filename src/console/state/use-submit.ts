@@ -3,8 +3,8 @@ import { showError } from '../parts/toasts.js';
 import { useIsMounted } from './use-is-mounted.js';
 
 /**
- * Runs the action of a form. After a success the form stays busy, because it is about to close. If the user has left the
- * form, a toast reports the error.
+ * Runs the action of a form. After a success the form stays busy, because it is about to close.
+ * If the user has left the form, a toast reports the error.
  */
 export function useSubmit(action: () => Promise<void>) {
   const [isBusy, setBusy] = useState(false);
