@@ -229,8 +229,17 @@ test('the etcd port of a node that has lost its cluster lists the members, and h
   await enableKeyspace(`http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`);
   const urls = ['n1', 'n2'].map((name) => /"etcd":"(.+?)"/.exec(cluster.servers.get(name)!.lines.join())![1]!);
   const client = await connect(t, urls[0]!);
+  // A node that is cut off sends GOAWAY from time to time. A gRPC client then repeats its call on a new connection.
+  const call: EtcdClient['call'] = async (...request) => {
+    try {
+      return await (await connect(t, urls[0]!)).call(...request);
+    } catch (error) {
+      if (/REFUSED_STREAM|the connection is closed/.test(String(error))) return call(...request);
+      throw error;
+    }
+  };
   const listed = async (): Promise<string[]> =>
-    (await client.call('MemberList', {})).members.flatMap(({ clientURLs }) => clientURLs);
+    (await call('MemberList', {})).members.flatMap(({ clientURLs }) => clientURLs);
   assert.deepEqual(await listed(), urls);
   const headers = { hasleader: 'true' };
   const [patient, impatient] = [await watch(client), await watch(client, headers)];
@@ -238,14 +247,15 @@ test('the etcd port of a node that has lost its cluster lists the members, and h
   await Promise.all(['n2', 'n3'].map((name) => cluster.stopNode(name, 'SIGKILL')));
   const noLeader = { code: CODES.unavailable, message: 'etcdserver: no leader' };
   await assert.rejects(impatient.next(), noLeader);
-  await assert.rejects(client.call('Put', { key }, { headers }), noLeader);
+  await assert.rejects(call('Put', { key }, { headers }), noLeader);
   assert.deepEqual(await listed(), urls);
-  assert.equal((await client.call('Status', {})).leader, 0n);
+  assert.equal((await call('Status', {})).leader, 0n);
   assert.ok(!patient.raw.closed);
-  const metadata = { headers: { 'grpc-metadata-hasleader': 'true' } };
+  const metadata = { agent: false, headers: { 'grpc-metadata-hasleader': 'true' } };
+  const get = { agent: false, method: 'GET' };
   assert.match(await callJson(`${urls[0]}/v3/kv/put`, {}, metadata), /^503 .*no leader/);
-  assert.match(await callJson(`${urls[0]}/health`, '', { method: 'GET' }), /^503 \{"health":"false"/);
-  assert.match(await callJson(`${urls[0]}/health?serializable=true`, '', { method: 'GET' }), /^200/);
+  assert.match(await callJson(`${urls[0]}/health`, '', get), /^503 \{"health":"false"/);
+  assert.match(await callJson(`${urls[0]}/health?serializable=true`, '', get), /^200/);
 });
 
 test('a node loads node:http2 and the code of the etcd port only if it has that port', async (t) => {
