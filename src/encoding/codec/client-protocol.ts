@@ -7,7 +7,7 @@ import { cairn } from './generated/client.js';
 /** Names and limits of the client protocol (proto/README.md). */
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
-export const PROTOCOL_MINOR = 18;
+export const PROTOCOL_MINOR = 19;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 /** A batch of 10,000 puts has up to 80,000 fields. */

@@ -24,7 +24,7 @@ export interface FilteredWriteRequest extends FilteredWrite, RunScope {
 
 export const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
-const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl', 'runId'];
+const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'update', 'ttl', 'runId'];
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
 
 export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = ''): FilteredWriteRequest {
@@ -103,8 +103,10 @@ function isUnconditional(filter: FilterNode): boolean {
 /** An invalid patch is rejected here, instead of failing for each key. */
 function patchChangeOf(members: RequestObject): FilteredWrite['change'] {
   const expected = 'an object (a merge patch or an update) or an array (a JSON patch)';
-  const member = members.required('patch', `Give ${expected}`);
-  const format = patchFormatOf(member.text, member.value);
+  const update = members.get('update');
+  const member = update ?? members.required('patch', `Give ${expected}`);
+  if (update && members.get('patch')) throw update.refusal('expected either "patch" or "update", found both');
+  const format = update ? 'update' : patchFormatOf(member.text, member.value);
   if (format === 'merge' && !member.isObject) throw member.wrong(expected);
   if (format === 'merge') rejectUpdateSyntax(member);
   const patch = Buffer.from(sourceOf(member), 'utf8');

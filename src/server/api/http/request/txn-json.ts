@@ -146,7 +146,7 @@ function compareOf(members: Members): Compare {
 }
 
 function operationOf(members: Members): TxnOperation {
-  const op = members.oneOf('op', ['put', 'delete', 'get', 'patch', 'increment', 'append', 'touch']);
+  const op = members.oneOf('op', ['put', 'delete', 'get', 'patch', 'update', 'increment', 'append', 'touch']);
   switch (op) {
     case 'put':
       members.check('a put', ['op', 'key', 'value'], ['ttl']);
@@ -160,14 +160,15 @@ function operationOf(members: Members): TxnOperation {
     case 'get':
       members.check('a get', ['op', 'key']);
       return { kind: op, key: members.key() };
-    case 'patch': {
-      members.check('a patch', ['op', 'key', 'patch'], ['upsert', 'ttl']);
-      const patch = members.json('patch');
-      const format = untypedPatchFormat(patch);
+    case 'patch':
+    case 'update': {
+      members.check(op === 'patch' ? 'a patch' : 'an update', ['op', 'key', op], ['upsert', 'ttl']);
+      const patch = members.json(op);
+      const format = op === 'update' ? op : untypedPatchFormat(patch);
       if (format === null) throw members.wrong('patch', UNTYPED_PATCH);
       const upsert = members.has('upsert') && members.flag('upsert');
       return {
-        kind: op,
+        kind: 'patch',
         key: members.key(),
         format,
         patch,
@@ -228,8 +229,8 @@ function expiryOf(ttlSeconds: number): Expiry {
 
 /** All names that some entry has. */
 const NAMES: ReadonlySet<string> = new Set([
-  ...['key', 'target', 'path', 'op', 'value', 'revision', 'exists', 'filter', 'ttl', 'patch', 'upsert', 'by'],
-  ...['createParents', 'counter', 'prefix', 'startKey', 'endKey', 'unchangedSince'],
+  ...['key', 'target', 'path', 'op', 'value', 'revision', 'exists', 'filter', 'ttl', 'patch', 'update', 'upsert'],
+  ...['by', 'createParents', 'counter', 'prefix', 'startKey', 'endKey', 'unchangedSince'],
 ]);
 
 /** The members of one entry. */
