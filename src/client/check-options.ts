@@ -28,6 +28,7 @@ import type {
   TouchOptions,
   TransactionOptions,
   TxnRequest,
+  UpdateOptions,
   VersionsOptions,
   WriteOptions,
 } from './options.js';
@@ -39,6 +40,7 @@ import type {
   QueryOptions,
   QueryPageOptions,
   SelectionOptions,
+  UpdateManyOptions,
 } from './query-types.js';
 import type {
   TransactionIncrementOptions,
@@ -46,6 +48,7 @@ import type {
   TransactionPutOptions,
   TransactionPutRawOptions,
   TransactionRangeOptions,
+  TransactionUpdateOptions,
 } from './transactions/transaction.js';
 
 /**
@@ -161,7 +164,8 @@ const INCREMENT: Rules<TransactionIncrementOptions> = {
   by: wholeNumber(-Number.MAX_SAFE_INTEGER),
   ttlSeconds: EXPIRY.ttlSeconds,
 };
-const PATCH: Rules<TransactionPatchOptions> = { ttlSeconds: PATCH_TTL, upsert: FLAG };
+const PATCH: Rules<TransactionPatchOptions> = { ttlSeconds: PATCH_TTL };
+const UPDATE: Rules<TransactionUpdateOptions> = { ...PATCH, upsert: FLAG };
 const KEYS = { prefix: KEY, startKey: KEY, endKey: KEY };
 const RANGE: Rules<TransactionRangeOptions> = {
   ...KEYS,
@@ -229,6 +233,7 @@ export const CALL_OPTIONS = {
   write: WRITE,
   put: { ...WRITE, ...EXPIRY } satisfies Rules<PutOptions>,
   patch: { ...WRITE, ...PATCH } satisfies Rules<PatchOptions>,
+  update: { ...WRITE, ...UPDATE } satisfies Rules<UpdateOptions>,
   append: { ...CALL, ...EXPIRY, counter: KEY } satisfies Rules<AppendOptions>,
   touch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<TouchOptions>,
   increment: { ...CALL, ...INCREMENT } satisfies Rules<IncrementOptions>,
@@ -261,6 +266,7 @@ export const CALL_OPTIONS = {
     ttlSeconds: PATCH_TTL,
     runId: TEXT,
   } satisfies Rules<PatchManyOptions>,
+  updateMany: { ...DELETE_MANY, update: FILTER, ttlSeconds: PATCH_TTL, runId: TEXT } satisfies Rules<UpdateManyOptions>,
   schema: {
     ...CALL,
     mode: {
@@ -299,6 +305,7 @@ export const CALL_OPTIONS = {
   transactionPut: EXPIRY satisfies Rules<TransactionPutOptions>,
   transactionPutRaw: { ...EXPIRY, contentType: CONTENT_TYPE } satisfies Rules<TransactionPutRawOptions>,
   transactionPatch: PATCH,
+  transactionUpdate: UPDATE,
   transactionIncrement: INCREMENT,
   transactionRange: RANGE,
   client: {
@@ -347,6 +354,7 @@ export const OPERATIONS = {
   putBytes: { put: GIVEN, bytes: GIVEN, contentType: CONTENT_TYPE, ...EXPIRY },
   get: { get: GIVEN },
   patch: { patch: GIVEN, changes: GIVEN, ...PATCH },
+  update: { update: GIVEN, changes: GIVEN, ...UPDATE },
   append: { append: TEXT, counter: GIVEN, value: GIVEN, ...EXPIRY },
   appendBytes: { append: TEXT, counter: GIVEN, bytes: GIVEN, contentType: CONTENT_TYPE, ...EXPIRY },
   touch: { touch: GIVEN, ttlSeconds: { ...PATCH_TTL, isRefusedUndefined: true } },
@@ -430,9 +438,19 @@ function fits(value: unknown, rule: Rule): boolean {
 
 function unknownMember(name: string, rules: RuleSet, where: string): TypeError {
   const problem = `${where}: expected one of ${Object.keys(rules).join(', ')}, found ${found(name)}`;
-  if (name === 'filter') return new TypeError(`${problem}; to select by a filter, call query or deleteMany`);
+  const advice = adviceOn(name, rules);
+  return new TypeError(advice === null ? problem : `${problem}; ${advice}`);
+}
+
+/** Names the call that has the option. */
+function adviceOn(name: string, rules: RuleSet): string | null {
+  if (name === 'upsert') return 'only update has this option, and a merge patch creates a missing key without it';
+  if (name === 'update' && 'patch' in rules) return 'for operators, use update or updateMany';
+  if (name === 'filter' && 'consistency' in rules) return 'to select by a filter, call query';
+  if (name === 'filter' && rules === CALL_OPTIONS.deleteRange) return 'to delete by a filter, call deleteMany';
+  if (name === 'filter') return 'to write a key only if it matches, call txn with { key, filter } in `compare`';
   const needsTxn = /^if[A-Z]/.test(name) && ('put' in rules || 'delete' in rules);
-  return new TypeError(needsTxn ? `${problem}; for conditions on several keys, call txn with \`compare\`` : problem);
+  return needsTxn ? 'for conditions on several keys, call txn with `compare`' : null;
 }
 
 function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {

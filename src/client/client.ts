@@ -30,6 +30,8 @@ import {
   parsedEntry,
   parsedItem,
   patchFields,
+  updateFields,
+  type ChangeFields,
   rawEntry,
   wanted,
   wireType,
@@ -58,6 +60,7 @@ import type {
   ListOptions,
   LockOptions,
   PatchOptions,
+  UpdateOptions,
   PutOptions,
   PutRawOptions,
   RangeOptions,
@@ -72,7 +75,7 @@ import type {
 } from './options.js';
 import { encodeGet, encodePlainPut } from './hot-frames.js';
 import type { ClientPorts } from './client-ports.js';
-import { deleteMany, patchMany } from './filtered-write.js';
+import { deleteMany, patchMany, updateMany } from './filtered-write.js';
 import type {
   AggregateOptions,
   AggregateResult,
@@ -80,6 +83,7 @@ import type {
   FilteredCountOptions,
   KeyItem,
   PatchManyOptions,
+  UpdateManyOptions,
   QueryOptions,
   QueryPageOptions,
   FilteredWatchOptions,
@@ -128,7 +132,7 @@ import {
 import { TransactionQueues } from './transactions/transaction-turn.js';
 import type { Transaction } from './transactions/transaction.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
-import type { Patch } from './update-types.js';
+import type { Patch, UpdateOperators } from './update-types.js';
 import { parsedEvent, watchOf } from './watch.js';
 
 /**
@@ -288,21 +292,36 @@ export class BinaryClient {
    * Changes parts of a JSON value, and leaves the text of the other parts unchanged. Without `ttlSeconds` the key keeps
    * its expiry.
    *
-   * @param patch An object with MongoDB's operators is an update, which creates a missing key only with `upsert`. Another
-   * object is a merge patch (RFC 7396), which creates a missing key. An array is a JSON patch (RFC 6902). A Uint8Array
-   * holds any of them as JSON text, in which numbers keep every digit.
+   * @param patch An object is a merge patch (RFC 7396), which creates a missing key. An array is a JSON patch (RFC 6902).
+   * A Uint8Array holds either as JSON text, in which numbers keep every digit. For operators such as `$inc`, call `update`.
    * @example
    * await cairn.patch('user:1', { city: 'Oslo', phone: null }); // sets city, removes phone
-   * await cairn.patch('room:7', { $addToSet: { members: 'ann' }, $inc: { joins: 1 } }, { upsert: true });
    */
-  async patch<Name extends string = string>(
-    key: Key,
-    patch: Patch<Name>,
-    options: PatchOptions = NO_OPTIONS,
-  ): Promise<{ revision: number }> {
+  async patch(key: Key, patch: Patch, options: PatchOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, CALL_OPTIONS.patch);
-    const change = patchFields(patch, options, 'patch');
+    return this.#change(keyBytes, patchFields(patch, options, 'patch'), options);
+  }
+
+  /**
+   * Applies MongoDB's update operators to a JSON value, atomically. A missing key is created only with `upsert`. Without
+   * `ttlSeconds` the key keeps its expiry.
+   *
+   * @param operators A member that is not an operator is refused. A Uint8Array holds the operators as JSON text.
+   * @example
+   * await cairn.update('room:7', { $addToSet: { members: 'ann' }, $inc: { joins: 1 } }, { upsert: true });
+   */
+  async update(
+    key: Key,
+    operators: UpdateOperators | Uint8Array,
+    options: UpdateOptions = NO_OPTIONS,
+  ): Promise<{ revision: number }> {
+    const keyBytes = bytesOf(key, 'key');
+    checkOptions(options, CALL_OPTIONS.update);
+    return this.#change(keyBytes, updateFields(operators, options, 'operators'), options);
+  }
+
+  #change(keyBytes: Uint8Array, change: ChangeFields, options: WriteOptions): Promise<{ revision: number }> {
     const fields = { key: keyBytes, ...change, ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
@@ -606,8 +625,18 @@ export class BinaryClient {
    * @example
    * await cairn.patchMany({ prefix: 'order:', filter: { status: 'open' }, patch: { status: 'late' } });
    */
-  async patchMany<Name extends string = string>(options: PatchManyOptions<Name>): Promise<FilteredWriteResult> {
+  async patchMany(options: PatchManyOptions): Promise<FilteredWriteResult> {
     return patchMany(this.#calls, options);
+  }
+
+  /**
+   * Works like `patchMany`, with the operators of `update`.
+   *
+   * @example
+   * await cairn.updateMany({ prefix: 'order:', filter: { status: 'late' }, update: { $inc: { reminders: 1 } } });
+   */
+  async updateMany(options: UpdateManyOptions): Promise<FilteredWriteResult> {
+    return updateMany(this.#calls, options);
   }
 
   /**
@@ -894,6 +923,7 @@ function checkOptions(options: object, rules: RuleSet): void {
 function writtenKey(write: TransactionChanges['writes'][number]): Key {
   if ('delete' in write) return write.delete;
   if ('patch' in write) return write.patch;
+  if ('update' in write) return write.update;
   return 'put' in write ? write.put : write.increment;
 }
 

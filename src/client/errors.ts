@@ -96,7 +96,7 @@ export class BatchError extends ClientError {
   }
 }
 
-/** `patchMany` or `deleteMany` has run to its end, but some keys were rejected. The others were written. */
+/** `patchMany`, `updateMany` or `deleteMany` has run to its end, but some keys were rejected. The others were written. */
 export class FilteredWriteError extends ClientError {
   override readonly name = 'FilteredWriteError';
 
@@ -106,7 +106,7 @@ export class FilteredWriteError extends ClientError {
   }
 }
 
-/** The patch can't be applied to the value. `extra.path` is the path at which it failed. */
+/** The patch or update can't be applied to the value. `extra.path` is the path at which it failed. */
 export class PatchError extends ClientError {
   override readonly name = 'PatchError';
 }

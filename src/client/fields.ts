@@ -4,14 +4,14 @@ import { CairnError } from '../base/errors.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { jsonProblem } from '../encoding/codec/json-scan.js';
 import { JsonText } from '../encoding/json/json-text.js';
-import { patchFormatOf, UPDATE_OPERATOR } from '../encoding/json/update-syntax.js';
+import { findUpdateSyntax } from '../encoding/json/update-syntax.js';
 import { OPERATIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
 import { exactJson } from './filter-text.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import { keyedResult } from './keyed-result.js';
-import type { BatchOperation, Key, PatchOptions, PutOptions, WriteOptions } from './options.js';
+import type { BatchOperation, Key, PatchOptions, PutOptions, UpdateOptions, WriteOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import type { UpdateOperators } from './update-types.js';
 
@@ -80,39 +80,59 @@ const OPEN_BRACE = 0x7b;
 
 type PatchFields = NonNullable<RequestFields['patch']>;
 
-const WIRE_FORMATS = { merge: wire.PatchFormat.MERGE, json: wire.PatchFormat.JSON, update: wire.PatchFormat.UPDATE };
+/** On the wire, an update is a patch with a format of its own. */
+export type ChangeFields = Pick<PatchFields, 'ttlSeconds' | 'upsert'> & {
+  readonly patch: Uint8Array;
+  readonly format: NonNullable<PatchFields['format']>;
+};
 
-/** An array is a JSON patch, an object with operators an update, and another object a merge patch. Bytes are JSON text. */
-export function patchFields(
-  patch: object,
-  { ttlSeconds, upsert }: Pick<PatchOptions, 'ttlSeconds' | 'upsert'>,
-  where: string,
-): Pick<PatchFields, 'patch' | 'format' | 'ttlSeconds' | 'upsert'> {
-  const bytes = binaryOf(patch);
-  const text = bytes ?? (typeof patch === 'object' ? jsonBytes(withOperators(patch), where) : NO_BYTES);
+/** An array is a JSON patch, and another object is a merge patch. Bytes are JSON text. */
+export function patchFields(patch: object, { ttlSeconds }: PatchOptions, where: string): ChangeFields {
+  const bytes = givenJson(patch);
+  const json = bytes ?? (typeof patch === 'object' ? jsonBytes(patch, where) : NO_BYTES);
   // The JSON of an object such as a Date or a URL is a string, which would replace the whole value.
-  if (text !== bytes && text[0] !== OPEN_BRACE && text[0] !== OPEN_BRACKET) {
+  if (json !== bytes && json[0] !== OPEN_BRACE && json[0] !== OPEN_BRACKET) {
     const expected = 'an object with the members to change, or an array of operations';
     throw new TypeError(`${where}: expected ${expected}, found ${found(patch)}; to replace the value, use put`);
   }
-  const problem = bytes && jsonProblem(bytes, 0, bytes.length);
-  if (problem !== null) throw clientError(problem);
-  const format = patchFormatOf(new JsonText(text, 1), 0);
-  if (format === 'update') checkRemovals(patch, where);
-  else if (upsert !== undefined) {
-    const remedy = 'a merge patch creates a missing key unless you pass ifExists, and a JSON patch never does';
-    throw invalid('invalid_request', `${where}: expected an update such as { $set } for upsert, found none; ${remedy}`);
-  }
-  const fields = { patch: text, format: WIRE_FORMATS[format] };
+  const text = new JsonText(json, 1);
+  if (text.isObject(0)) refuseOperators(text, where);
+  const format = text.isArray(0) ? wire.PatchFormat.JSON : wire.PatchFormat.MERGE;
+  return { patch: json, format, ...(ttlSeconds !== undefined && { ttlSeconds }) };
+}
+
+/** The node cannot be left to refuse them, because a node of 0.12.0 executes the operators of a patch by a filter. */
+function refuseOperators(patch: JsonText, where: string): void {
+  const operator = findUpdateSyntax(patch);
+  if (operator === null) return;
+  const problem = `expected the members to change, found the operator ${operator.where.slice(1)}`;
+  const remedy = 'a patch never executes operators, so use update or updateMany';
+  throw invalid('invalid_request', `${where}: ${problem}; ${remedy}`);
+}
+
+/** Bytes are JSON text. The node refuses each member that is not an operator. */
+export function updateFields(update: object, { ttlSeconds, upsert }: UpdateOptions, where: string): ChangeFields {
+  const patch = givenJson(update) ?? updateBytes(update, where);
+  const fields = { patch, format: wire.PatchFormat.UPDATE };
   return Object.assign(fields, ttlSeconds !== undefined && { ttlSeconds }, upsert && { upsert });
 }
 
-/** JSON leaves out `{ $set: undefined }`. The rest would be a merge patch, which creates a key and replaces an array. */
-function withOperators(patch: object | null): object | null {
-  const omitted = Object.entries(patch ?? {}).filter(
-    ([name, value]) => value === undefined && UPDATE_OPERATOR.test(name),
-  );
-  return omitted.length === 0 ? patch : { ...patch, ...Object.fromEntries(omitted.map(([name]) => [name, {}])) };
+function updateBytes(update: object, where: string): Uint8Array {
+  if (typeof update !== 'object' || update === null || Array.isArray(update)) {
+    throw new TypeError(`${where}: expected an object such as { $set: { city: "Oslo" } }, found ${found(update)}`);
+  }
+  checkRemovals(update, where);
+  // JSON leaves out `{ $set: undefined }`, and a node refuses an update without operators.
+  const operators = Object.entries(update).map(([name, paths]) => [name, paths === undefined ? {} : paths]);
+  return jsonBytes(Object.fromEntries(operators), where);
+}
+
+/** A copy of JSON text that is given as bytes, else null. */
+function givenJson(value: unknown): Uint8Array | null {
+  const bytes = binaryOf(value);
+  const problem = bytes && jsonProblem(bytes, 0, bytes.length);
+  if (problem !== null) throw clientError(problem);
+  return bytes;
 }
 
 /** JSON leaves out `undefined`. A condition of `$pull` would then remove more elements, and `$unset` nothing. */

@@ -1,4 +1,4 @@
-// A patch or a delete by a filter runs in steps. The client follows the cursors, and adds the counts.
+// A patch, an update or a delete by a filter runs in steps. The client follows the cursors, and adds the counts.
 //
 // A step must be safe to repeat on another node, even if its first attempt arrives after the call has returned. So the
 // client first has the keys of a step selected, which is a read. It then sends exactly these keys for their writes,
@@ -9,12 +9,11 @@ import { encodeRequestFrame, type RequestFields } from '../encoding/codec/client
 import { closedError, type Calls } from './calls.js';
 import { CALL_OPTIONS, copyOptions } from './check-options.js';
 import { asPartial, ClientError, FilteredWriteError } from './errors.js';
-import { isUpdate, NO_BYTES, patchFields, wanted } from './fields.js';
-import { filterText } from './filter-text.js';
+import { NO_BYTES, patchFields, updateFields, wanted } from './fields.js';
 import { parseJson } from './json-value.js';
 import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
-import { checkKnowsUpdates } from './node-version.js';
-import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
+import { checkKnowsUpdateMany } from './node-version.js';
+import type { DeleteManyOptions, PatchManyOptions, UpdateManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
 import { SessionSlots } from './session-slots.js';
 import type { UnaryRequest } from './unary-call.js';
@@ -33,11 +32,25 @@ export function deleteMany(calls: Calls, options: DeleteManyOptions): Promise<Fi
 
 export function patchMany(calls: Calls, options: PatchManyOptions): Promise<FilteredWriteResult> {
   const selection = selectionMembers(options, CALL_OPTIONS.patchMany);
-  const change = patchFields(options.patch, {}, 'options.patch');
-  const patch = filterText(change.patch, 'options.patch');
-  const more = givenMembers({ ttl: options.ttlSeconds, runId: options.runId });
-  const members = [...selection, `"patch":${patch}`, ...more];
-  return new FilteredWriteRun(calls, 'patchMany', members, options, isUpdate(change)).run();
+  const { patch } = patchFields(options.patch, {}, 'options.patch');
+  const members = [...selection, ...changeMembers('patch', patch, options)];
+  return new FilteredWriteRun(calls, 'patchMany', members, options).run();
+}
+
+export function updateMany(calls: Calls, options: UpdateManyOptions): Promise<FilteredWriteResult> {
+  const selection = selectionMembers(options, CALL_OPTIONS.updateMany);
+  const { patch } = updateFields(options.update, {}, 'options.update');
+  const members = [...selection, ...changeMembers('update', patch, options)];
+  return new FilteredWriteRun(calls, 'patchMany', members, options, true).run();
+}
+
+function changeMembers(
+  name: 'patch' | 'update',
+  json: Uint8Array,
+  options: PatchManyOptions | UpdateManyOptions,
+): string[] {
+  const change = `"${name}":${Buffer.from(json).toString('utf8')}`;
+  return [change, ...givenMembers({ ttl: options.ttlSeconds, runId: options.runId })];
 }
 
 class FilteredWriteRun {
@@ -63,7 +76,7 @@ class FilteredWriteRun {
     this.#message = message;
     this.#isUpdate = isUpdate;
     this.#members = [...members, ...givenMembers({ dryRun, ifUnchangedSince })];
-    this.#options = copyOptions(options, CALL_OPTIONS[message]);
+    this.#options = copyOptions(options, CALL_OPTIONS.deleteMany);
   }
 
   async run(): Promise<FilteredWriteResult> {
@@ -135,7 +148,7 @@ class FilteredWriteRun {
       isRead: session === null,
       followsWrites: true,
       isStoppable: true,
-      check: this.#isUpdate ? checkKnowsUpdates : undefined,
+      check: this.#isUpdate ? checkKnowsUpdateMany : undefined,
       encode: (id) => encodeRequestFrame({ id, session, [this.#message]: { json, ...fields } }),
       decode(response, isUncertain): Step {
         const answer = wanted(response.query, response);

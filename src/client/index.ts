@@ -128,6 +128,7 @@ export type {
   PatchManyOptions,
   QueryOptions,
   QueryPageOptions,
+  UpdateManyOptions,
 } from './query-types.js';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
 export type { Patch, UpdateOperators } from './update-types.js';
@@ -138,6 +139,7 @@ export type {
   TransactionPutOptions,
   TransactionPutRawOptions,
   TransactionRangeOptions,
+  TransactionUpdateOptions,
 } from './transactions/transaction.js';
 export type {
   AppendOptions,
@@ -170,6 +172,7 @@ export type {
   TxnOperation,
   TxnRangeCompare,
   TxnRequest,
+  UpdateOptions,
   VersionsOptions,
   WatchOptions,
   WriteOptions,

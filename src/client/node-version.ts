@@ -3,9 +3,15 @@ import { ClientError } from './errors.js';
 
 /** The minor version of the protocol that has updates, appends and comparisons with a filter. */
 const UPDATES_MINOR = 18;
+/** The minor version that has the member `update` in a change by a filter. */
+const UPDATE_MANY_MINOR = 19;
 
 export function checkKnowsUpdates(channel: Channel): void {
   requireMinor(channel, UPDATES_MINOR, 'updates, appends and comparisons with a filter');
+}
+
+export function checkKnowsUpdateMany(channel: Channel): void {
+  requireMinor(channel, UPDATE_MANY_MINOR, 'updateMany');
 }
 
 /** An older node skips the fields that it does not know, so it would execute another request than the caller's. */

@@ -1,4 +1,5 @@
 import type { Filter } from '../base/query-json.js';
+import type { Patch, UpdateOperators } from './update-types.js';
 
 /** A key, as text or bytes. Text is stored as UTF-8. */
 export type Key = string | Uint8Array;
@@ -141,7 +142,12 @@ export interface PatchOptions extends WriteOptions {
    * the expiry changes.
    */
   readonly ttlSeconds?: number;
-  /** An update creates a missing key, instead of failing with `key_not_found`. Other patches refuse this option. */
+}
+
+export interface UpdateOptions extends WriteOptions {
+  /** Seconds until the key expires, or 0 for never. By default the key keeps its expiry. */
+  readonly ttlSeconds?: number;
+  /** Creates a missing key, instead of failing with `key_not_found`. */
   readonly upsert?: boolean;
 }
 
@@ -310,7 +316,14 @@ export type TxnOperation =
   | BatchOperation
   | { readonly get: Key }
   /** Changes parts of a value, as `patch` of the client does. */
-  | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number; readonly upsert?: boolean }
+  | { readonly patch: Key; readonly changes: Patch; readonly ttlSeconds?: number }
+  /** Applies operators to a value, as `update` of the client does. */
+  | {
+      readonly update: Key;
+      readonly changes: UpdateOperators | Uint8Array;
+      readonly ttlSeconds?: number;
+      readonly upsert?: boolean;
+    }
   /** Stores a value under a prefix and the next number, as `append` of the client does. All keys need one hash tag. */
   | ({ readonly append: string } & Omit<AppendOptions, keyof CallOptions> &
       ({ readonly value: unknown } | { readonly bytes: Uint8Array; readonly contentType?: string }))

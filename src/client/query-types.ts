@@ -2,7 +2,7 @@ import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.js';
 import type { CallOptions, ConsistencyOptions, FieldsOptions, PageOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
-import type { Patch } from './update-types.js';
+import type { Patch, UpdateOperators } from './update-types.js';
 
 /**
  * Conditions by path, in the syntax of MongoDB. A bigint keeps its digits. A Date stands for its
@@ -68,7 +68,7 @@ export interface AggregateOptions extends SelectionOptions {
 }
 
 export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, 'prefix' | 'index' | 'timeout'> {
-  /** A delete needs at least one condition. A patch accepts `{}` for all JSON values. */
+  /** A delete needs at least one condition. A patch or an update accepts `{}` for all JSON values. */
   readonly filter: Filter | Uint8Array;
   /** Counts the matching keys, and changes nothing. */
   readonly dryRun?: boolean;
@@ -78,16 +78,24 @@ export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, '
   readonly onProgress?: (total: FilteredWriteResult) => void;
 }
 
-export interface PatchManyOptions<Name extends string = string> extends DeleteManyOptions {
-  /** A merge patch, an update or a JSON patch, or its JSON text, as in `patch`. An update never creates a key. */
-  readonly patch: Patch<Name>;
+interface ChangeManyOptions extends DeleteManyOptions {
   /** 0 removes the expiry. Default: each key keeps its expiry. */
   readonly ttlSeconds?: number;
   /**
    * The `runId` from a dry run of this update or JSON patch. If the call fails, repeat it with the same id within 24 hours, and
-   * no key is patched twice.
+   * no key is changed twice.
    */
   readonly runId?: string | undefined;
+}
+
+export interface PatchManyOptions extends ChangeManyOptions {
+  /** A merge patch or a JSON patch, or its JSON text, as in `patch`. */
+  readonly patch: Patch;
+}
+
+export interface UpdateManyOptions extends ChangeManyOptions {
+  /** The operators or their JSON text, as in `update`. They never create a key. */
+  readonly update: UpdateOperators | Uint8Array;
 }
 
 export interface FilteredWatchOptions extends WatchOptions {

@@ -1,6 +1,3 @@
-// A name with a `$` that is no update operator is data, so a misspelled operator may be stored as a member. These
-// types let the compiler check the operators, while any other object remains a valid merge patch.
-
 type ByPath<Operand> = Readonly<Record<string, Operand>>;
 
 /**
@@ -30,15 +27,5 @@ export interface UpdateOperators {
   readonly $pull?: object;
 }
 
-/**
- * A merge patch, an update or a JSON patch, or its JSON text. The compiler infers `Name` from the members of the
- * argument, and checks those that begin with `$`.
- */
-export type Patch<Name extends string = string> = object &
-  ({ readonly [Each in Name]?: unknown } | object) &
-  (string extends Name ? unknown : { readonly [Each in Name & `$${string}`]?: OperandOf<Each> });
-
-/** An operator has an object, so a scalar such as that of `$ref` is data. A null removes a member of any name. */
-type OperandOf<Name> = Name extends keyof UpdateOperators
-  ? UpdateOperators[Name] | null
-  : string | number | bigint | boolean | null | undefined;
+/** A merge patch or a JSON patch, or its JSON text. */
+export type Patch = object;

@@ -24,6 +24,7 @@ export function everyCall(call: CallOptions): Required<Omit<Calls, 'connect' | '
     success: [
       { put: bytes('a'), bytes: bytes('2'), expiresAt: date() },
       { patch: bytes('b'), changes: bytes('{}') },
+      { update: bytes('b'), changes: bytes('{"$inc":{"n":1}}'), upsert: true },
       { increment: bytes('c') },
       { append: 'e', counter: bytes('e'), bytes: bytes('3'), expiresAt: date() },
       { touch: bytes('d'), ttlSeconds: 5 },
@@ -38,6 +39,7 @@ export function everyCall(call: CallOptions): Required<Omit<Calls, 'connect' | '
     put: [bytes('a'), Float64Array.of(1.5), { ...call, expiresAt: date(), ifRevision: 5 }],
     putRaw: [bytes('a'), bytes('1'), { ...call, contentType: 'application/json' }],
     patch: [bytes('a'), bytes('{"n":1}'), { ...call, ttlSeconds: 5 }],
+    update: [bytes('a'), bytes('{"$inc":{"n":1}}'), { ...call, upsert: true }],
     touch: [bytes('a'), { ...call, ttlSeconds: 5 }],
     increment: [bytes('a'), { ...call, by: 2, path: 'n' }],
     append: ['a', bytes('1'), { ...call, counter: bytes('a'), expiresAt: date() }],
@@ -68,6 +70,7 @@ export function everyCall(call: CallOptions): Required<Omit<Calls, 'connect' | '
     explain: [{ ...query }],
     deleteRange: [{ ...call, startKey: bytes('a'), endKey: bytes('b') }],
     patchMany: [{ ...selection, patch: { n: 1 }, dryRun: true }],
+    updateMany: [{ ...selection, update: { $push: { log: date() } }, dryRun: true }],
     deleteMany: [{ ...selection, dryRun: false }],
     createIndex: ['by-n', { prefix: 'a', fields: ['n'] }, { ...call }],
     waitForIndex: ['by-n', { ...call }],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient, PatchOptions, TxnRequest } from '../../src/client/index.js';
+import type { CairnClient, TxnRequest, UpdateOptions } from '../../src/client/index.js';
 import { runCli, type Ran } from '../cli/run-cli.js';
 import { WatchedNode } from '../server/node/watched-node.js';
 
@@ -9,23 +9,27 @@ const cli = (line: string, input = ''): Promise<Ran> =>
   runCli([...line.split(' '), '--endpoints', `127.0.0.1:${node.running.clientPort}`], input);
 const numbered = (prefix: string, number: number): string => prefix + String(number).padStart(16, '0');
 
-type Way = (cairn: CairnClient, key: string, update: object, options: Pick<PatchOptions, 'upsert'>) => Promise<unknown>;
+type Way = (
+  cairn: CairnClient,
+  key: string,
+  update: object,
+  options: Pick<UpdateOptions, 'upsert'>,
+) => Promise<unknown>;
 
 const WAYS: Record<string, Way> = {
-  patch: (cairn, key, update, options) => cairn.patch(key, update, options),
-  text: (cairn, key, update, options) => cairn.patch(key, Buffer.from(` ${JSON.stringify(update)}`), options),
-  txn: (cairn, key, changes, options) => cairn.txn({ success: [{ patch: key, changes, ...options }] }),
-  transaction: (cairn, key, update, options) => cairn.transaction((tx) => tx.patch(key, update, options)),
+  update: (cairn, key, update, options) => cairn.update(key, update, options),
+  text: (cairn, key, update, options) => cairn.update(key, Buffer.from(` ${JSON.stringify(update)}`), options),
+  txn: (cairn, key, changes, options) => cairn.txn({ success: [{ update: key, changes, ...options }] }),
+  transaction: (cairn, key, update, options) => cairn.transaction((tx) => tx.update(key, update, options)),
 };
 
-test('an update creates a key only with upsert, and upsert needs an update, in every way to send it', async (t) => {
+test('an update creates a key only with upsert, and refuses other members, in every way to send it', async (t) => {
   const cairn = node.client(t);
   const update = { $inc: { 'stats.joins': 1 }, $addToSet: { members: 'ann' }, $setOnInsert: { isNew: true } };
   for (const [key, send] of Object.entries(WAYS)) {
     await assert.rejects(send(cairn, key, update, {}), { code: 'key_not_found' }, key);
     await assert.rejects(send(cairn, key, update, { upsert: false }), { code: 'key_not_found' }, key);
-    for (const upsert of [true, false])
-      await assert.rejects(send(cairn, key, { n: 1 }, { upsert }), /expected an update .* for upsert/, key);
+    await assert.rejects(send(cairn, key, { n: 1 }, { upsert: true }), { code: 'invalid_request' }, key);
     await send(cairn, key, update, { upsert: true });
     await send(cairn, key, update, {});
     await assert.rejects(send(cairn, key, { $inc: { members: 1 } }, {}), { name: 'PatchError' }, key);
@@ -37,8 +41,8 @@ test('undefined in a removal is refused, and in $set it is left out as in any va
   const cairn = node.client(t);
   await cairn.put('removal', { items: [{ id: 1 }] });
   for (const update of [{ $pull: { items: { id: undefined } } }, { $unset: { items: undefined } }])
-    await assert.rejects(cairn.patch('removal', update), { name: 'TypeError', message: /found undefined/ });
-  await cairn.patch('removal', { $set: { a: undefined, at: new Date(0) }, $inc: { big: 2n ** 60n } });
+    await assert.rejects(cairn.update('removal', update), { name: 'TypeError', message: /found undefined/ });
+  await cairn.update('removal', { $set: { a: undefined, at: new Date(0) }, $inc: { big: 2n ** 60n } });
   const value = { items: [{ id: 1 }], at: '1970-01-01T00:00:00.000Z', big: 2n ** 60n };
   assert.deepEqual((await cairn.get('removal'))!.value, value);
 });
@@ -46,13 +50,13 @@ test('undefined in a removal is refused, and in $set it is left out as in any va
 test('a transaction reads its own updates as the node then stores them', async (t) => {
   const cairn = node.client(t);
   const read = await cairn.transaction(async (tx) => {
-    tx.patch('own', { $push: { tags: { $each: ['a1', 'b', 'a2'] } }, $setOnInsert: { n: 5 } }, { upsert: true });
-    tx.patch(
+    tx.update('own', { $push: { tags: { $each: ['a1', 'b', 'a2'] } }, $setOnInsert: { n: 5 } }, { upsert: true });
+    tx.update(
       'own',
       { $pull: { tags: { $regex: '^a[0-9]' } }, $setOnInsert: { n: 9 } },
       { upsert: true, ttlSeconds: 60 },
     );
-    tx.patch('own', { $inc: { n: 1 } });
+    tx.update('own', { $inc: { n: 1 } });
     return (await tx.getRaw('own'))!;
   });
   const stored = (await cairn.getRaw('own'))!;
@@ -60,7 +64,7 @@ test('a transaction reads its own updates as the node then stores them', async (
   assert.equal(Buffer.from(read.bytes).toString(), Buffer.from(stored.bytes).toString());
   assert.ok(read.expiresAt !== undefined && stored.expiresAt !== undefined);
   const missing = cairn.transaction((tx) => {
-    tx.patch('missing', { $set: { n: 1 } });
+    tx.update('missing', { $set: { n: 1 } });
     return tx.get('missing');
   });
   await assert.rejects(missing, { code: 'key_not_found', message: /upsert/ });
@@ -69,9 +73,9 @@ test('a transaction reads its own updates as the node then stores them', async (
 test('an update by a filter changes each key once for its run id, in the client and the command', async (t) => {
   const cairn = node.client(t);
   await cairn.batch([1, 2, 3].map((n) => ({ put: `many:${n}`, value: { n } })));
-  const change = { prefix: 'many:', filter: { n: { $gt: 1 } }, patch: { $inc: { 'a.b': 1 } } };
-  const { runId } = await cairn.patchMany({ ...change, dryRun: true });
-  for (let run = 0; run < 2; run++) await cairn.patchMany({ ...change, runId });
+  const change = { prefix: 'many:', filter: { n: { $gt: 1 } }, update: { $inc: { 'a.b': 1 } } };
+  const { runId } = await cairn.updateMany({ ...change, dryRun: true });
+  for (let run = 0; run < 2; run++) await cairn.updateMany({ ...change, runId });
   const { code, err } = await cli('patch --prefix many: --filter {} {$inc:{"a.b":1}} --yes');
   assert.equal(code, 0, err);
   assert.match(err, /--run-id/);
@@ -153,9 +157,9 @@ test('the commands patch, append and txn update and append', async () => {
 test('an update whose operators are all undefined is still an update', async (t) => {
   const cairn = node.client(t);
   const update = { $set: undefined } as object;
-  await assert.rejects(cairn.patch('no operators', update), { code: 'key_not_found' });
+  await assert.rejects(cairn.update('no operators', update), { code: 'key_not_found' });
   await cairn.put('no operators', [1, 2]);
-  await cairn.patch('no operators', update);
+  await cairn.update('no operators', update);
   assert.deepEqual((await cairn.get('no operators'))!.value, [1, 2]);
 });
 

@@ -12,18 +12,19 @@ interface Room {
 export function typedPatches<T extends object>(cairn: CairnClient, room: Room, some: Partial<T>, any: object): unknown {
   const update: UpdateOperators = { $set: room, $push: { log: { $each: [1], $slice: -5 } }, $min: { at: new Date() } };
   return [
-    [update, room, some, any, [], Buffer.from('{}')].map((patch) => cairn.patch('a', patch)),
+    [room, some, any, [], Buffer.from('{}')].map((patch) => cairn.patch('a', patch)),
     cairn.patch('a', some),
     cairn.patch('a', room),
     cairn.patch('a', { $ref: '#/a', $set: null, title: 'Hi' }),
-    cairn.patch('a', { $set: some, $inc: { 'stats.joins': 1, big: 1n }, $unset: { note: '' } }),
+    cairn.update('a', update),
+    cairn.update('a', { $set: some, $inc: { 'stats.joins': 1, big: 1n }, $unset: { note: '' } }),
     cairn.patchMany({ prefix: 'a', filter: {}, patch: some }),
     // @ts-expect-error The operator is misspelled.
-    cairn.patch('a', { $incr: { n: 1 } }),
+    cairn.update('a', { $incr: { n: 1 } }),
     // @ts-expect-error The second operator is misspelled.
-    cairn.transaction((tx) => tx.patch('a', { $set: { n: 1 }, $addtoset: { members: 'ann' } })),
+    cairn.transaction((tx) => tx.update('a', { $set: { n: 1 }, $addtoset: { members: 'ann' } })),
     // @ts-expect-error A string cannot be added.
-    cairn.patchMany({ prefix: 'a', filter: {}, patch: { $inc: { n: '1' } } }),
+    cairn.updateMany({ prefix: 'a', filter: {}, update: { $inc: { n: '1' } } }),
     // @ts-expect-error There is no such operator.
     { $rename: { a: 'b' } } satisfies UpdateOperators,
   ];
@@ -35,9 +36,9 @@ test('a node of protocol 1.17 gets no update, no append and no filter, which it 
   cluster.versionMinor = 17;
   const changes = { $set: { n: 1 } };
   for (const call of [
-    () => client.patch('a', changes),
-    () => client.patchMany({ prefix: 'a', filter: {}, patch: changes }),
-    () => client.txn({ failure: [{ patch: 'a', changes }] }),
+    () => client.update('a', changes),
+    () => client.updateMany({ prefix: 'a', filter: {}, update: changes }),
+    () => client.txn({ failure: [{ update: 'a', changes }] }),
     () => client.txn({ compare: [{ key: 'a', filter: {} }] }),
     () => client.append('{a}:', 1, { counter: '{a}' }),
   ] as (() => Promise<unknown>)[]) {

@@ -52,7 +52,7 @@ async function manage<T>({ management }: Started, method: string, path: string, 
 }
 
 async function joinAndPost({ client }: Started): Promise<{ number: number; revision: number }> {
-  await client.patch(ROOM, JOIN, { upsert: true });
+  await client.update(ROOM, JOIN, { upsert: true });
   const compare = [{ key: ROOM, filter: { members: 'ann' } }];
   const { revision, results } = await client.txn({
     compare,

@@ -40,7 +40,7 @@ export const CLIENT_ROWS: Rows<RealTrial> = {
   ),
   'client.putRaw': once(client((c) => c.putRaw(KEY, Uint8Array.of(2)))),
   'client.patch': once(client((c) => c.patch(KEY, { n: 2 }))),
-  'client.patch (update)': once(client((c) => c.patch(KEY, { $inc: { n: 1 } }))),
+  'client.update': once(client((c) => c.update(KEY, { $inc: { n: 1 } }))),
   'client.append': once(client((c) => c.append('{a}:', 2, { counter: '{a}' }))),
   'client.touch': once(client((c) => c.touch(KEY, { ttlSeconds: 3600 }))),
   'client.increment': once(client((c) => c.increment(KEY, { path: 'n' }))),
@@ -70,6 +70,7 @@ export const CLIENT_ROWS: Rows<RealTrial> = {
   'client.patchMany (JSON patch)': once(
     client((c) => c.patchMany({ ...SELECTION, patch: [{ op: 'replace', path: '/n', value: 2 }] })),
   ),
+  'client.updateMany': once(client((c) => c.updateMany({ ...SELECTION, update: { $inc: { n: 1 } } }))),
   'client.setSchema': fenced(
     client((c) => c.setSchema('a:', OBJECTS), { later: ({ client: c }) => c.setSchema('a:', SHOPS) }),
     'peer SCHEMAS (set)',

@@ -33,7 +33,7 @@ const PAIRS: readonly Pair[] = [
     kind: 'patch',
     ours: {
       title: 'an update of a 2 KB document',
-      send: (client, number) => client.patch(ROOM, { $set: { topic: `topic ${number}` }, $inc: { 'stats.joins': 1 } }),
+      send: (client, number) => client.update(ROOM, { $set: { topic: `topic ${number}` }, $inc: { 'stats.joins': 1 } }),
     },
     reference: {
       title: 'the equal merge patch',

@@ -1,4 +1,4 @@
-// A node applies the patches and increments of a transaction at its commit. If the transaction's function reads such a
+// A node applies the patches, updates and increments of a transaction at its commit. If the transaction's function reads such a
 // key before that, the client applies them itself, with the code that nodes use.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -6,14 +6,16 @@ import { incrementedValue } from '../../encoding/json/increment.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import { parsePatch } from '../../encoding/json/parse-patch.js';
-import { patchFormatOf } from '../../encoding/json/update-syntax.js';
 import { Update } from '../../encoding/json/update/update.js';
 import { clientError } from '../errors.js';
 import { JSON_TYPE, wireType } from '../fields.js';
 import type { RawEntry } from '../results.js';
-import type { TransactionPatchOptions } from './transaction.js';
+import type { TransactionUpdateOptions } from './transaction.js';
 
-type BufferedPatch = TransactionPatchOptions & { readonly patch: Uint8Array; readonly changes: Uint8Array };
+type BufferedPatch = TransactionUpdateOptions & { readonly changes: Uint8Array } & (
+    | { readonly patch: Uint8Array }
+    | { readonly update: Uint8Array }
+  );
 
 export type BufferedUpdate = { readonly ttlSeconds?: number } & (
   | BufferedPatch
@@ -27,13 +29,13 @@ const MAX_VALUE_BYTES = 64 << 20;
 export function updatedEntry(entry: RawEntry | null, update: BufferedUpdate, nowMs: number): RawEntry {
   const { ttlSeconds } = update;
   try {
-    if ('patch' in update) return withTtl(patchedEntry(entry, update), ttlSeconds, nowMs);
+    if ('changes' in update) return withTtl(patchedEntry(entry, update), ttlSeconds, nowMs);
     const found = entry && { value: entry.bytes, contentType: wireType(entry.contentType) };
     const incremented = withBytes(entry, incrementedValue(update, found, MAX_VALUE_BYTES).value);
     return entry === null ? withTtl(incremented, ttlSeconds, nowMs) : incremented;
   } catch (error) {
     // The package of the client alone has no dependencies, and only `$regex` in `$pull` loads one.
-    if (!(error instanceof CairnError) && 'patch' in update && Buffer.from(update.changes).includes('$regex')) {
+    if (!(error instanceof CairnError) && 'update' in update && Buffer.from(update.changes).includes('$regex')) {
       const problem = 'a read after a $pull with $regex needs the package re2js, which could not be loaded';
       throw new TypeError(`${problem}; install it, or read the key before the update`, { cause: error });
     }
@@ -46,8 +48,10 @@ export function withTtl(entry: RawEntry, ttlSeconds: number | undefined, nowMs: 
   return ttlSeconds ? { ...entry, expiresAt: new Date(nowMs + ttlSeconds * 1000) } : entry;
 }
 
-function patchedEntry(entry: RawEntry | null, { changes, ttlSeconds, upsert }: BufferedPatch): RawEntry {
-  const patch = parsePatch(patchFormatOf(new JsonText(changes, 1), 0), changes);
+function patchedEntry(entry: RawEntry | null, change: BufferedPatch): RawEntry {
+  const { changes, ttlSeconds, upsert } = change;
+  const patchFormat = new JsonText(changes, 1).isArray(0) ? 'json' : 'merge';
+  const patch = parsePatch('update' in change ? 'update' : patchFormat, changes);
   const isTouch = ttlSeconds !== undefined && patch.isEmpty;
   if (entry === null) {
     const creates = (patch instanceof MergePatch && !isTouch) || (patch instanceof Update && upsert);

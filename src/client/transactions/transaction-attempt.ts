@@ -21,6 +21,7 @@ import {
   namedItem,
   parsed,
   patchFields,
+  updateFields,
 } from '../fields.js';
 import { jsonBytes } from '../json-value.js';
 import type { FieldsOptions, BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from '../options.js';
@@ -34,6 +35,7 @@ import type {
   TransactionPutOptions,
   TransactionPutRawOptions,
   TransactionRangeOptions,
+  TransactionUpdateOptions,
 } from './transaction.js';
 
 /** The client calls that a transaction uses. */
@@ -105,7 +107,7 @@ interface Write {
   readonly key: Uint8Array;
   /** Null if the updates apply to the stored value. */
   readonly replacement: Replacement | null;
-  /** The patches and increments after the replacement. */
+  /** The patches, updates and increments after the replacement. */
   readonly updates: BufferedUpdate[];
 }
 
@@ -289,9 +291,16 @@ export class TransactionAttempt implements Transaction {
 
   patch(key: Key, patch: object, options: TransactionPatchOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPatch, 'options');
-    const changes = patchFields(patch, options, 'patch').patch!;
+    const changes = patchFields(patch, options, 'patch').patch;
     const own = this.#writableKey(key);
     this.#update(own, { patch: own, changes, ...options });
+  }
+
+  update(key: Key, operators: object, options: TransactionUpdateOptions = NO_OPTIONS): void {
+    checkMembers(options, CALL_OPTIONS.transactionUpdate, 'options');
+    const changes = updateFields(operators, options, 'operators').patch;
+    const own = this.#writableKey(key);
+    this.#update(own, { update: own, changes, ...options });
   }
 
   increment(key: Key, options: TransactionIncrementOptions = NO_OPTIONS): void {

@@ -1,6 +1,14 @@
-import type { IncrementOptions, Key, PatchOptions, PutOptions, PutRawOptions, RangeOptions } from '../options.js';
+import type {
+  IncrementOptions,
+  Key,
+  PatchOptions,
+  PutOptions,
+  PutRawOptions,
+  RangeOptions,
+  UpdateOptions,
+} from '../options.js';
 import type { Entry, RangeItem, RawEntry } from '../results.js';
-import type { Patch } from '../update-types.js';
+import type { Patch, UpdateOperators } from '../update-types.js';
 
 /**
  * The argument of the function passed to `cairn.transaction`. All reads show one snapshot, together with the
@@ -26,7 +34,9 @@ export interface Transaction {
   /** Works like `put`, but stores bytes with a content type. */
   putRaw(key: Key, bytes: Uint8Array, options?: TransactionPutRawOptions): void;
   /** Buffers a patch, which the node applies at the commit. It causes no conflict unless the function reads the key. */
-  patch<Name extends string = string>(key: Key, patch: Patch<Name>, options?: TransactionPatchOptions): void;
+  patch(key: Key, patch: Patch, options?: TransactionPatchOptions): void;
+  /** Buffers an update with operators, like `patch`. */
+  update(key: Key, operators: UpdateOperators | Uint8Array, options?: TransactionUpdateOptions): void;
   /** Buffers an increment, like `patch`. To learn the new number, `get` the key afterwards. */
   increment(key: Key, options?: TransactionIncrementOptions): void;
   delete(key: Key): void;
@@ -34,7 +44,8 @@ export interface Transaction {
 
 export type TransactionPutOptions = Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>;
 export type TransactionPutRawOptions = Pick<PutRawOptions, 'ttlSeconds' | 'expiresAt' | 'contentType'>;
-export type TransactionPatchOptions = Pick<PatchOptions, 'ttlSeconds' | 'upsert'>;
+export type TransactionPatchOptions = Pick<PatchOptions, 'ttlSeconds'>;
+export type TransactionUpdateOptions = Pick<UpdateOptions, 'ttlSeconds' | 'upsert'>;
 export type TransactionIncrementOptions = Pick<IncrementOptions, 'by' | 'path' | 'ttlSeconds'>;
 export type TransactionRangeOptions = Pick<
   RangeOptions,

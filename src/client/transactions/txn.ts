@@ -20,6 +20,7 @@ import {
   NO_BYTES,
   parsed,
   patchFields,
+  updateFields,
   rawEntry,
   wanted,
 } from '../fields.js';
@@ -55,7 +56,7 @@ const OPERATORS = {
   '>=': GREATER_OR_EQUAL,
 } as const satisfies Readonly<Record<CompareOperator, number>>;
 
-const KINDS = ['put', 'delete', 'get', 'patch', 'touch', 'increment', 'append'] as const;
+const KINDS = ['put', 'delete', 'get', 'patch', 'update', 'touch', 'increment', 'append'] as const;
 
 /** The transactions of a lock run while the client closes. Only its release waits behind the client's other writes. */
 export function sendTxn(
@@ -158,6 +159,13 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
       const { patch, changes } = operation;
       return {
         patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, operation, `${where}.changes`) },
+      };
+    }
+    if ('update' in operation) {
+      checkMembers(operation, OPERATIONS.update, where);
+      const { update, changes } = operation;
+      return {
+        patch: { key: bytesOf(update, `${where}.update`), ...updateFields(changes, operation, `${where}.changes`) },
       };
     }
     if ('touch' in operation) {
