@@ -1,11 +1,9 @@
 // The comparison "this key's value matches a filter".
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { pathsOfFilter, type FilterNode } from '../../encoding/json/filter/filter.js';
+import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
-import { positionWarning } from '../../encoding/json/filter/position-warnings.js';
-import { invalidQuery } from '../../encoding/json/filter/refusal.js';
 import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
 import type { Compare, FilterCompare } from './command.js';
 import type { FoundContent } from './content.js';
@@ -21,7 +19,7 @@ export const FILTER_COMPARE: OperationSpec<FilterCompare, CompareFields> = {
   bytes: ({ key, filter }) => key.bytes.length + filter.length,
   validate(compare) {
     try {
-      parsed(compare);
+      parseFilterText(compare.filter);
       return keyProblem(compare.key);
     } catch (error) {
       return errorOrThrow(error);
@@ -45,7 +43,7 @@ export function filterCountProblem(compares: readonly Compare[]): CairnError | n
 /** A missing or raw value matches no filter. Throws `too_large`. */
 export function matchesFilter(compare: FilterCompare, found: FoundContent | null, effort: Effort): boolean {
   if (found === null || found.contentType !== '') return false;
-  const filter = parsed(compare);
+  const filter = parseFilterText(compare.filter);
   effort.compare(found.value.length * pathsOfFilter(filter).length);
   try {
     return new Matcher(filter).matches(found.value, 0, found.value.length);
@@ -53,12 +51,4 @@ export function matchesFilter(compare: FilterCompare, found: FoundContent | null
     // A repetition would fail in the same way, so the error must be a verdict.
     throw new CairnError('too_large', errorOrThrow(error).message);
   }
-}
-
-function parsed({ filter: text }: FilterCompare): FilterNode {
-  const filter = parseFilterText(text);
-  // "tags.0" would name a member, and so silently choose the other branch.
-  const ambiguity = positionWarning(pathsOfFilter(filter));
-  if (ambiguity !== null) throw invalidQuery('/filter', ambiguity);
-  return filter;
 }

@@ -4,6 +4,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
 import { ARRAY_SUFFIX, fieldPath, type IndexDefinition } from '../commands/index-rows.js';
+import { parsePath } from '../../encoding/json/filter/path.js';
 import { invalidQuery } from '../../encoding/json/filter/refusal.js';
 
 export const MAX_INDEXES = 64;
@@ -53,15 +54,7 @@ function parseFields(fields: unknown): readonly string[] {
     const where = `/fields/${i}`;
     if (typeof field !== 'string') throw invalidQuery(where, `expected a path, found ${shown(field)}`);
     checkText(field, where, MAX_FIELD_BYTES);
-    const { text, canonical } = fieldPath(field, where);
-    if (text.startsWith('-')) {
-      const remedy = `an index serves both directions, and a member of that name is written "/${text}"`;
-      throw invalidQuery(where, `expected a path without a leading "-", found ${shown(field)}; ${remedy}`);
-    }
-    if (text.includes(ARRAY_SUFFIX)) {
-      const remedy = 'for the skus of a list of items, write "items.sku[]"';
-      throw invalidQuery(where, `expected "[]" only once, at the end of a path, found ${shown(field)}; ${remedy}`);
-    }
+    const { text, canonical } = parsePath(fieldPath(field, where).text, where);
     if (paths.has(canonical)) throw invalidQuery(where, `the path ${shown(field)} appears twice`);
     if (hasArray && text !== field)
       throw invalidQuery(where, 'only one field of an index may have "[]", which indexes each element of an array');

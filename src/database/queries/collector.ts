@@ -14,9 +14,7 @@ import {
 } from '../../encoding/json/filter/order-key.js';
 import { PathReader } from '../../encoding/json/filter/path-reader.js';
 import type { PathValues } from '../../encoding/json/filter/path-values.js';
-import { ambiguitiesOf } from '../../encoding/json/filter/position-warnings.js';
 import { Accumulator } from '../../encoding/json/query/accumulator.js';
-import { ArrayGuard } from '../../encoding/json/query/array-guard.js';
 import { Projection } from '../../encoding/json/query/projection.js';
 import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import type { TimeSlice } from '../../ports/slice.js';
@@ -65,14 +63,13 @@ export async function mergePartial(collector: Collector, partial: Uint8Array, sl
 /** One pass over a value matches the filter, and finds the sort fields. */
 interface Matching {
   readonly matcher: Matcher;
-  readonly guard: ArrayGuard;
   readonly sortFields: readonly PathValues[];
 }
 
 function matchingOf(request: QueryRequest, order: Order): Matching {
   const reader = new PathReader();
   const sortFields = order.map(({ path }) => reader.add(path));
-  return { matcher: new Matcher(request.filter, reader), guard: new ArrayGuard(request, reader), sortFields };
+  return { matcher: new Matcher(request.filter, reader), sortFields };
 }
 
 export class PageCollector implements Collects {
@@ -82,8 +79,6 @@ export class PageCollector implements Collects {
   /** Null until a value must be matched. Index rows often prove all matches of a page. */
   #matching: Matching | null = null;
   readonly #projection: Projection | null;
-  /** Index rows do not show whether a projected path meets an array. */
-  readonly #hasAmbiguousField: boolean;
   readonly #order: Order;
   readonly #keyDirection: 1 | -1;
   readonly #after: RankView | null;
@@ -92,7 +87,6 @@ export class PageCollector implements Collects {
   constructor(request: QueryRequest, order: Order, after: Rank | null, bound: Rank | null) {
     this.#request = request;
     this.#projection = request.fields === undefined ? null : new Projection(request.fields);
-    this.#hasAmbiguousField = request.fields?.some((path) => ambiguitiesOf(path, [], true).length > 0) ?? false;
     this.#order = order;
     this.#keyDirection = keyDirectionOf(order);
     this.#after = after === null ? null : RankView.of(after);
@@ -125,14 +119,12 @@ export class PageCollector implements Collects {
     // In the order of keys, the rank is known without a look at the value.
     if (this.#order.length === 0 && !items.admits(rank)) return false;
     this.examined++;
-    const { matcher, guard, sortFields } = (this.#matching ??= matchingOf(this.#request, this.#order));
+    const { matcher, sortFields } = (this.#matching ??= matchingOf(this.#request, this.#order));
     const isMatch = matches(matcher, item);
-    guard.check();
     return !isMatch || (this.#writeFields(sortFields) && this.#keep(item, rank));
   }
 
   offerMatch(item: ItemView, rank: RankView): boolean {
-    if (this.#hasAmbiguousField) return this.offer(item);
     if (this.#order.length === 0 && !this.items.admits(rank)) return false;
     this.examined++;
     return this.#keep(item, rank);
@@ -185,13 +177,11 @@ export class GroupCollector implements Collects {
   readonly room = Infinity;
   readonly #groups: Accumulator;
   readonly #matcher: Matcher;
-  readonly #guard: ArrayGuard;
 
   constructor(request: AggregateRequest) {
     const reader = new PathReader();
     this.#groups = new Accumulator(request, reader);
     this.#matcher = new Matcher(request.filter, reader);
-    this.#guard = new ArrayGuard(request, reader);
   }
 
   get count(): number {
@@ -205,7 +195,6 @@ export class GroupCollector implements Collects {
   offer(item: ItemView): boolean {
     this.examined++;
     if (matches(this.#matcher, item)) this.#groups.add();
-    this.#guard.check();
     return true;
   }
 

@@ -18,7 +18,7 @@ import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { Revision } from '../../base/times.js';
 import { ascendingKey, isCut } from '../../encoding/json/filter/order-key.js';
-import { parsePath } from '../../encoding/json/filter/path.js';
+import { parseStoredPath } from '../../encoding/json/filter/path.js';
 import { MAX_SORT_PATHS, type QueryRequest } from '../../encoding/json/query/request.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import { MAX_FIELDS_BYTES, type Order, type Rank } from './rank.js';
@@ -128,7 +128,10 @@ function orderOf(json: string, request: QueryRequest): Order {
   try {
     const paths: unknown = JSON.parse(json);
     if (Array.isArray(paths) && paths.length <= MAX_SORT_PATHS && paths.every((path) => typeof path === 'string')) {
-      return paths.map((path) => ({ path: parsePath(path.slice(1), '/cursor'), isDescending: path.startsWith('-') }));
+      return paths.map((path) => ({
+        path: parseStoredPath(path.slice(1), '/cursor'),
+        isDescending: path.startsWith('-'),
+      }));
     }
   } catch (error) {
     if (!(error instanceof SyntaxError || error instanceof CairnError)) throw error;

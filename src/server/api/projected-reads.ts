@@ -5,7 +5,7 @@ import type { Scan } from '../../database/reads/scan.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { Path } from '../../encoding/json/filter/path.js';
 import { parseReadFields } from '../../encoding/json/query/parse-request.js';
-import { splitFields } from '../../encoding/json/query/path-habits.js';
+import { splitFields } from '../../encoding/json/query/split-fields.js';
 import { Projection } from '../../encoding/json/query/projection.js';
 import type { Query } from './http/request/query.js';
 

@@ -4,7 +4,6 @@ import { PatchError, withNameOf } from '../../../client/errors.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, RawEntry } from '../../../client/index.js';
 import { jsonPathTo, parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
-import { positionWarning } from '../../../encoding/json/filter/position-warnings.js';
 import { findValue } from '../../../encoding/json/find.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { parsePointer, pointerTo } from '../../../encoding/json/pointer.js';
@@ -54,7 +53,8 @@ async function runIncrement(
   options: Options,
 ): Promise<void> {
   const key = keyArgument(text, options);
-  const counter = { key, steps: stepsOf(options.path ?? ''), by: amountOf(amount ?? '1'), ttl: options.ttl };
+  const { steps } = asUsage(() => parsePath(options.path ?? '', '--path'));
+  const counter = { key, steps, by: amountOf(amount ?? '1'), ttl: options.ttl };
   const result = await withClient(options, (client) => add(client, counter)).catch((error: unknown) => {
     throw withNameOf(error, () => JSON.stringify(text));
   });
@@ -66,33 +66,24 @@ function amountOf(text: string): number {
   throw new UsageError(`expected an integer with a magnitude below 2^53 as the amount, found ${JSON.stringify(text)}`);
 }
 
-function stepsOf(text: string): readonly PathStep[] {
-  const path = asUsage(() => parsePath(text, '--path'));
-  const ambiguity = positionWarning([path]);
-  if (ambiguity !== null) throw new UsageError(ambiguity);
-  return path.steps;
-}
-
 async function add(
   client: CairnClient,
   { key, steps, by, ttl }: Counter,
 ): Promise<{ value: number; revision: number }> {
-  if (steps.length > 1 || /^\d+$/.test(String(steps[0]))) checkPositions(steps, await client.getRaw(key));
+  if (steps.some((step) => typeof step === 'number')) checkPositions(steps, await client.getRaw(key));
   const { results, revision } = await client.txn(incrementRequest(key, pointerTo(steps.map(String)), by, ttl));
   return { value: results[0]!.value as number, revision };
 }
 
-/** The node receives a JSON pointer, in which the position 0 and the name "0" are the same step. */
+/** The node receives a JSON pointer, in which the position `[0]` would also select a member named "0". */
 function checkPositions(steps: readonly PathStep[], entry: RawEntry | null): void {
   if (entry !== null && entry.contentType !== JSON_TYPE) return;
   const text = entry && new JsonText(entry.bytes);
-  const isInArray = steps.map((_, depth) => {
-    const parent = text && findValue(text, parsePointer(pointerTo(steps.slice(0, depth).map(String))));
-    return parent !== null && text!.isArray(parent);
-  });
-  const depth = steps.findIndex((step, i) => (typeof step === 'number') !== isInArray[i]);
-  if (depth === -1) return;
-  const parent = jsonPathTo(steps.slice(0, depth));
-  const problem = isInArray[depth] ? `an object at ${parent}, found an array` : `an array at ${parent}, found none`;
-  throw new PatchError('patch_failed', `expected ${problem}`, 'refused');
+  for (const [depth, step] of steps.entries()) {
+    if (typeof step !== 'number') continue;
+    const parents = steps.slice(0, depth);
+    const parent = text && findValue(text, parsePointer(pointerTo(parents.map(String))));
+    if (parent === null || !text!.isArray(parent))
+      throw new PatchError('patch_failed', `expected an array at ${jsonPathTo(parents)}, found none`, 'refused');
+  }
 }

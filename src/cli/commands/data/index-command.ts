@@ -5,7 +5,6 @@ import * as calls from '../../../client/management/calls.js';
 import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { NotFoundError, NotServingError } from '../../exit-code.js';
-import { refuseOddFields } from '../../input/path-warnings.js';
 import { write, writeRows, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 
@@ -33,7 +32,6 @@ Examples:
   add('create <name> <prefix> <field...>', 'create an index of 1 to 4 fields, and wait until it is ready')
     .option('--no-wait', 'do not wait until the index is built; the build continues in the background')
     .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
-      refuseOddFields(fields);
       const created = await callHttpPort(options, calls.createIndex(checkedName(name, 'an index'), { prefix, fields }));
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);

@@ -10,7 +10,6 @@ import {
 } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { filterArgument } from '../../input/filter-argument.js';
-import { warnOfFilter } from '../../input/path-warnings.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
@@ -138,7 +137,6 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   );
   const stall = new StallNotice(terminal, 1000 * progressSeconds + STALL_MS);
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter);
-  if (filter !== undefined) warnOfFilter(terminal, filter.toString());
   const request: FilteredWatchOptions = {
     ...(key === undefined ? { prefix } : { key: keyArgument(key, options) }),
     filter,

@@ -16,7 +16,6 @@ import {
 } from '../../connect/call-management.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { filterArgument } from '../../input/filter-argument.js';
-import { warnOfFilter } from '../../input/path-warnings.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';
@@ -166,7 +165,6 @@ function maxBytesOption(): Option {
 async function create(terminal: Terminal, name: string, options: CreateOptions): Promise<void> {
   const { prefix, prev, keysOnly, maxBytes } = options;
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter).toString();
-  if (filter !== undefined) warnOfFilter(terminal, filter);
   const sink = sinkOf(terminal, options);
   // A second PUT would move the feed to this sink, and a script would get no secret.
   if ((await callManagement(options, calls.listFeeds)).items.some((feed) => feed.name === name)) {

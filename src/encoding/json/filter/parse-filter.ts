@@ -5,7 +5,7 @@ import { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import { foreignSyntaxOf } from '../schema/foreign-syntax.js';
 import { allOf, type FilterNode, type Operand } from './filter.js';
-import { isJsonPath, jsonPathTo, parsePath, type Path } from './path.js';
+import { isJsonPath, jsonPathTo, parsePath, parseStoredPath, type Path } from './path.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
 import { compileRegex, MAX_REGEX_INSTRUCTIONS } from './regex.js';
 import { timeOffsetOf } from './time-offset.js';
@@ -95,7 +95,7 @@ export class FilterParser {
         'Other operators follow a path, as in {"total":{"$gt":1}}. Write a name with a "$" as a JSON pointer: "/$ref"';
       throw invalidQuery(where, `expected a path, $and or $or, found ${shortened(name)}. ${remedy}`);
     }
-    const path = parsePath(name, where);
+    const path = this.#isAccepted ? parseStoredPath(name, where) : parsePath(name, where);
     if (this.#beginsWithOperator(value)) return this.#operators(path, value, where);
     this.#count(where);
     return { op: '$eq', path, operand: this.#operand(value, where) };

@@ -1,9 +1,10 @@
 import { errorOrThrow } from '../../../base/errors.js';
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
 import { parsePointer, pointerTo, shortened } from '../pointer.js';
+import { spellingRemedyOf } from './path-spelling.js';
 import { invalidQuery } from './refusal.js';
 
-/** A string is the name of a member, even if it consists of digits. A number is a position in an array. */
+/** A number is a position in an array. A string names a member, and its digits are also a position where it meets an array. */
 export type PathStep = string | number;
 
 /** One step of a JSONPath: `.name`, `[0]` or `["any name"]`. */
@@ -21,12 +22,25 @@ export interface Path {
 
 /** Takes `address.city`, `/address/city`, `$.loc[0]`, or `''` for the whole value. Throws `invalid_query`. */
 export function parsePath(text: string, where: string): Path {
+  const path = parseStoredPath(text, where);
+  const remedy = spellingRemedyOf(text);
+  if (remedy === null) return path;
+  const [found, literal] = [text, literalSpelling(path)].map((each) => JSON.stringify(shortened(each)));
+  throw invalidQuery(where, `${found} is not a valid path. ${remedy}. If a member has that name, write ${literal}`);
+}
+
+/** Does not check the spelling, because a stored feed, index, model or cursor keeps the meaning that it was accepted with. */
+export function parseStoredPath(text: string, where: string): Path {
   if (isJsonPath(text)) return parseJsonPath(text, where);
   const steps = text === '' || text.startsWith('/') ? pointerSteps(text, where) : dottedSteps(text, where);
   return { text, steps, canonical: pointerTo(steps) };
 }
 
-/** Only this spelling can have array positions. In the other spellings, `0` and `loc[0]` are valid member names. */
+/** Returns a spelling of the same path that is valid whatever its names are. */
+export function literalSpelling({ steps, canonical }: Path): string {
+  return steps.some((step) => typeof step === 'number') ? jsonPathTo(steps) : canonical;
+}
+
 export function isJsonPath(text: string): boolean {
   return text.startsWith('$.') || text.startsWith('$[');
 }

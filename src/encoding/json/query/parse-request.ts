@@ -4,12 +4,9 @@ import { compareNumbers, decimal } from '../decimal.js';
 import { MATCH_ALL } from '../filter/filter.js';
 import { parseFilter } from '../filter/parse-filter.js';
 import type { Path } from '../filter/path.js';
-import { ambiguitiesOf } from '../filter/position-warnings.js';
-import { invalidQuery } from '../filter/refusal.js';
 import { shortened } from '../pointer.js';
 import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
 import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
-import { pathHabitOf } from './path-habits.js';
 import { readRequest, type Member, type RequestObject } from './request-object.js';
 import {
   DEFAULT_LIMIT,
@@ -69,11 +66,7 @@ export function queryOf(members: RequestObject): QueryRequest {
 
 /** Parses `fields` of a get, a range or a watch. As a member of a query, the list gets the same limits and errors. */
 export function parseReadFields(fields: readonly string[], keysOnly = false): readonly Path[] {
-  const paths = parseQuery(Buffer.from(JSON.stringify({ prefix: '', fields, keysOnly }))).fields!;
-  // A query fails when "tags.0" meets an array. A watch must not fail that late, so these reads refuse such a path.
-  const [ambiguity] = paths.flatMap((path) => ambiguitiesOf(path, [], true));
-  if (ambiguity !== undefined) throw invalidQuery('/fields', ambiguity.warning);
-  return paths;
+  return parseQuery(Buffer.from(JSON.stringify({ prefix: '', fields, keysOnly }))).fields!;
 }
 
 /** Accepts null, because paging loops in many languages start with a null cursor. */
@@ -131,18 +124,11 @@ function parseSort(member: Member): SortPath[] {
   for (const element of member.list(MAX_SORT_PATHS, 'paths such as ["status", "-createdAt"]')) {
     const text = element.string('a path such as "status", or "-createdAt" for descending');
     const isDescending = text.startsWith('-');
-    const path = singlePath(element, isDescending ? text.slice(1) : text);
+    const path = element.path(isDescending ? text.slice(1) : text);
     if (sort.some((earlier) => earlier.path.canonical === path.canonical)) throw element.wrong('each path once');
     sort.push({ path, isDescending, isExact: true });
   }
   return sort;
-}
-
-function singlePath(member: Member, text?: string): Path {
-  const path = member.path(text);
-  const habit = pathHabitOf(path.text);
-  if (habit !== null) throw member.refusal(habit);
-  return path;
 }
 
 /** Translates MongoDB's `{"a":1,"b":-1}`. */
@@ -160,10 +146,6 @@ function parseFields(member: Member): Path[] {
   }
   return elements.map((element) => {
     const path = element.path();
-    if (path.text.startsWith('-')) {
-      const remedy = 'Members cannot be excluded. If the name begins with "-", write a JSON pointer such as "/-a"';
-      throw element.wrong('a path to return', remedy);
-    }
     if (path.steps.some((step) => typeof step === 'number')) {
       throw element.wrong(
         'a path without an array position',
@@ -204,11 +186,11 @@ function parseGroupColumn(element: Member, { groupBy, compute }: AggregateReques
 
 function parseGroupBy(member: Member): GroupBy[] {
   return member.list(MAX_GROUP_PATHS, 'paths such as ["status", {"path":"createdAt","chars":7}]').map((element) => {
-    if (!element.isObject) return { path: singlePath(element), chars: null, step: null };
+    if (!element.isObject) return { path: element.path(), chars: null, step: null };
     const members = element.object(['path', 'chars', 'step']);
     const step = members.get('step');
     return {
-      path: singlePath(members.required('path', 'Write {"path":"total","step":10}')),
+      path: members.required('path', 'Write {"path":"total","step":10}').path(),
       chars: members.get('chars')?.wholeNumber(1, Number.MAX_SAFE_INTEGER, 'a whole number from 1') ?? null,
       step: step === undefined ? null : parseStep(step),
     };
@@ -241,7 +223,7 @@ function parseResult(name: string, member: Member): Compute {
   if (op === '$sum' && operand.text.isNumber(operand.value)) {
     throw operand.wrong('a path', 'Each group always has a "count"');
   }
-  const path = singlePath(operand);
+  const path = operand.path();
   if (op === '$quantile') return { name, path, op, q: parseQ(members.required('q', 'Add "q":0.5 for the median')) };
   const q = members.get('q');
   if (q !== undefined) throw q.refusal(`"q" applies only to $quantile, not to ${op}`);

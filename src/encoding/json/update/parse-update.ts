@@ -5,10 +5,8 @@ import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/err
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
 import { safeIntegerOf } from '../decimal.js';
 import { TextValue } from '../draft.js';
-import { pathsOfFilter } from '../filter/filter.js';
-import { FilterParser, type ElementFilter } from '../filter/parse-filter.js';
-import { isJsonPath, parsePath, type Path } from '../filter/path.js';
-import { positionWarning } from '../filter/position-warnings.js';
+import { FilterParser } from '../filter/parse-filter.js';
+import { parsePath, type Path } from '../filter/path.js';
 import { timeOffsetOf } from '../filter/time-offset.js';
 import type { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
@@ -28,7 +26,6 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['$currentDate', 'Use $set or $max with the time'],
 ]);
 const ARRAY_MODIFIER = /^\$(?:each|slice|position|sort)$/;
-const POSITIONAL = /^\$(?:\[.*\])?$/;
 
 /** The steps of the paths so far. Null marks the end of a path. */
 type PathTree = Map<string, PathTree | null>;
@@ -75,10 +72,6 @@ class UpdateParser {
     // In a filter this path is the whole value, which an empty variable must not replace.
     if (name === '') throw refusal(where, 'the path is empty. To replace the whole value, use a put');
     const path = parsePath(name, where);
-    const isDotted = !name.startsWith('/') && !isJsonPath(name);
-    if (isDotted && path.steps.some((step) => POSITIONAL.test(String(step)))) {
-      throw refusal(where, 'Cairn has no positional operators. Name the position, as in "items.0", or use $pull');
-    }
     if (!addPath(this.#paths, path)) {
       throw refusal(where, 'the update already changes this path, a parent of it or a part of it');
     }
@@ -110,15 +103,8 @@ class UpdateParser {
       case '$addToSet':
         return { op, path, ...this.#additions(op, path, value, where) };
       case '$pull':
-        return { op, path, operand, condition: text.isObject(value) ? this.#condition(value, where) : null };
+        return { op, path, operand, condition: text.isObject(value) ? this.#filters.element(value, where) : null };
     }
-  }
-
-  #condition(value: number, where: string): ElementFilter {
-    const condition = this.#filters.element(value, where);
-    const ambiguity = positionWarning(pathsOfFilter(condition.filter));
-    if (ambiguity !== null) throw refusal(where, ambiguity);
-    return condition;
   }
 
   /** Reads one value, or `$each` with its modifiers. */

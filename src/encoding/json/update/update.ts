@@ -132,12 +132,6 @@ function reach(modifier: Modifier, parent: Container, step: string): number {
   if (position === REPEATED) {
     throw updateFailed(modifier, `the stored object repeats the ${stepText(step)}; replace the whole object`);
   }
-  // "tags[0]" is a valid name, but beside an array "tags" it was meant as a position.
-  const bracket = position === ABSENT_MEMBER && !parent.isArray ? step.indexOf('[') : -1;
-  const sibling = bracket > 0 ? parent.finder.find(step.slice(0, bracket)) : ABSENT_MEMBER;
-  if (sibling >= 0 && parent.text.isArray(parent.children[sibling]! + 1)) {
-    throw updateFailed(modifier, 'write a position in an array as in "tags.0" or "$.tags[0]"');
-  }
   return position;
 }
 

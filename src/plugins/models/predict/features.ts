@@ -2,7 +2,7 @@
 // that is missing, an element of another type and a wrong length are all `invalid_input`.
 
 import { parseJsonText } from '../../../base/parse-json.js';
-import { parsePath } from '../../../encoding/json/filter/path.js';
+import { parseStoredPath } from '../../../encoding/json/filter/path.js';
 import { arrayIndex } from '../../../encoding/json/pointer.js';
 import type { InputSpec } from '../model-json.js';
 import { foundText, invalidInput, isObject, type Refusal, badRequest } from '../refusal.js';
@@ -26,7 +26,7 @@ export interface Source {
 /** Paths are written as in queries. Throws `invalid_request`. */
 export function stepsOf(path: string): readonly string[] {
   try {
-    return parsePath(path, '').steps.map(String);
+    return parseStoredPath(path, '').steps.map(String);
   } catch (error) {
     throw badRequest(`input: ${(error as Error).message}`);
   }

@@ -2,9 +2,7 @@
 
 import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.js';
 import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.js';
-import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
-import type { Path } from '../../../../encoding/json/filter/path.js';
-import { positionWarning, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
+import type { FilterNode } from '../../../../encoding/json/filter/filter.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
 import { parsePatch } from '../../../../encoding/json/parse-patch.js';
 import { pointerTo } from '../../../../encoding/json/pointer.js';
@@ -33,9 +31,6 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = 
   const query = queryOf(members);
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
-  // {"loc.0":{"$ne":5}} matches every array. A query fails only when it meets one, which may be after some writes.
-  const ambiguity = positionWarning(pathsOfFilter(query.filter)) ?? wildcardWarning(optionalPaths(query.filter));
-  if (ambiguity !== null) throw filter.refusal(ambiguity);
   const change = kind === 'patch' ? patchChangeOf(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
@@ -84,15 +79,6 @@ function decodePosition(text: string, parameters: string): RunPosition {
     ...position,
     unfinished: { afterKey: afterKey === '' ? null : Buffer.from(afterKey, 'base64url'), digests },
   };
-}
-
-/** The paths whose absence can make a value match. A mistake in any other path only selects fewer keys. */
-function optionalPaths(filter: FilterNode): Path[] {
-  if ('children' in filter) return filter.children.flatMap(optionalPaths);
-  if (filter.op === '$not') return pathsOfFilter(filter.child);
-  if (filter.op === '$elemMatch') return optionalPaths(filter.filter);
-  const hasNull = filter.op === '$in' ? filter.operands.includes(null) : 'operand' in filter && filter.operand === null;
-  return hasNull ? [filter.path] : [];
 }
 
 function isUnconditional(filter: FilterNode): boolean {

@@ -1,0 +1,34 @@
+// A member may have any name, so `tags[]` or `total desc` would be taken as one name that no value has, and would silently
+// select nothing. The rule: outside a JSON pointer or quotes, a path may not be written as another store writes an array
+// selector, a list of paths or a sort direction. The rule depends only on the text, so every call gives the same answer.
+
+import { shortened } from '../pointer.js';
+
+/** Most paths match this, and need no other test. */
+const ORDINARY = /^[\w.]*$/;
+const QUOTED_STEP = /\["(?:[^"\\]|\\.)*"\]/g;
+/** A bracket after a space is part of a name, as in `ratio [-]`. */
+const POSITION = /(?<! )\[(\d+)\]/g;
+const WILDCARD = /(?:^|\.)(?:\*\*?|\$(?:\[[^.]*\])?)(?=\.|$)|(?<! )\[[*#]?\]/g;
+/** Matches `a.-`, `a.-1`, `a[-1]`, `a[0:2]`, `a[last]`, `a[?(...)]` and `a['b']`. Longer negative numbers are usually ids. */
+const OTHER_SELECTOR = /\.-\d{0,2}(?:\.|$)|(?<! )\[(?:(?:[-\d :*#]+|last)\]|[?'"])/;
+/** Matches `-a`, `a desc`, `a:-1` and `{a:1}`, but not `user:1`. */
+const DIRECTION = /^-|[: ](?:-1|asc|desc|ASC|DESC)$|^\{[^:]*:.*\}$/;
+
+/** Returns the remedy if a dotted path or a JSONPath breaks the rule. A JSON pointer is not checked. */
+export function spellingRemedyOf(text: string): string | null {
+  if (ORDINARY.test(text) || text.startsWith('/')) return null;
+  // The brackets of a JSONPath have been parsed, so only its bare names remain to be checked.
+  const names = text.startsWith('$') ? text.slice(1).replaceAll(QUOTED_STEP, '').replaceAll(POSITION, '') : text;
+  if (DIRECTION.test(names)) {
+    return 'Write the plain path: only a sort has a direction, as in "-total", and "fields" cannot exclude a member';
+  }
+  if (names.includes(',')) return 'Pass each path separately instead of joining them with commas';
+  const plain = names.replaceAll(WILDCARD, '').replaceAll(POSITION, '.$1');
+  if (OTHER_SELECTOR.test(plain)) return 'Select an element by its position from 0, as in "items.0.sku"';
+  if (plain === names) return null;
+  const right = JSON.stringify(shortened(plain.replace(/^\./, '')));
+  if (names.search(WILDCARD) === -1) return `Write ${right}`;
+  const exceptions = 'Only a field of an index ends with "[]", and an update needs a position, as in "items.0.sku"';
+  return `Write ${right}, which selects all elements. ${exceptions}`;
+}
