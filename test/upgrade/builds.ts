@@ -19,6 +19,7 @@ const FIRST_VERSIONS = {
   splits: 16,
   /** Today's build runs beside the release, and opens its directories without `--upgrade-data`. */
   'rolling-upgrade': 20,
+  'plain-edges-on-request': 21,
 } as const;
 
 /** A Cairn that can run: a release, or today's. */

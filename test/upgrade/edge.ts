@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../integration/data-directory.js';
-import { TODAY, type Build } from './builds.js';
+import { hasFeature, TODAY, type Build } from './builds.js';
 import { Nodes } from './nodes.js';
 import { LATER, storedOf, type State } from './stored-state.js';
 import { UPGRADE_DATA } from './upgrade-data.js';
@@ -55,7 +55,7 @@ async function withEdge(
   edge.clockShiftMs = source.clockShiftMs;
   edge.flags = ['--mirror-from', source.endpoints.join(), '--mirror-token-file', tokenFile, '--mirror-prefix', PREFIX];
   // A new edge of an encrypted source stores plain data only on request.
-  if (build === TODAY && !fs.existsSync(edge.directory('n1'))) {
+  if (hasFeature(build, 'plain-edges-on-request') && !fs.existsSync(edge.directory('n1'))) {
     const keyFile = join(edge.folder, 'keys');
     fs.writeFileSync(keyFile, 'plain\n', { mode: 0o600 });
     edge.flags = [...edge.flags, '--encryption-key-file', keyFile];

@@ -36,7 +36,7 @@ export function fixturesOf(build: Pick<Release, 'version' | 'fixture'>): string[
 
 /** The archives of single nodes: those that are there, and those that must be there. */
 export function fixtureNames(): string[] {
-  const files = fs.readdirSync(FOLDER).filter((file) => file.endsWith(END) && !file.startsWith('cluster-'));
+  const files = fs.readdirSync(FOLDER).filter((file) => file.endsWith(END) && !/^(cluster|standby)-/.test(file));
   const names = [...files.map((file) => file.slice(0, -END.length)), ...[...RELEASES, TODAY].flatMap(fixturesOf)];
   return [...new Set(names)].sort();
 }

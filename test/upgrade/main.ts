@@ -34,9 +34,11 @@ const chosen = process.argv.slice(2);
 const ON_REQUEST: TestOptions = { skip: chosen.length === 0 && 'run `npm run test:upgrade -- all`' };
 /** The last release that runs the cluster versions below 20, and can raise them while it serves. */
 const BRIDGE = RELEASES.find(({ name }) => name === '0.11.0')!;
-const releases = RELEASES.filter(
-  ({ name, commit }) =>
-    chosen.length === 0 || chosen.includes('all') || chosen.some((word) => word === name || commit.startsWith(word)),
+/** A run without arguments builds only these releases. The first two are on either side of cluster version 20. */
+const USUAL = ['0.8.0', '0.9.0', BRIDGE.name, RELEASES.at(-1)!.name];
+const words = chosen.length === 0 ? USUAL : chosen;
+const releases = RELEASES.filter(({ name, commit }) =>
+  words.some((word) => word === 'all' || word === name || commit.startsWith(word)),
 );
 assert.ok(
   releases.length > 0,

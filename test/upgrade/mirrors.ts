@@ -89,9 +89,9 @@ async function restart(nodes: Nodes, build: Build): Promise<void> {
 }
 
 /** A promotion is refused while the standby is behind, as it may be on a busy machine. */
-function promote(standby: Nodes): Promise<void> {
+export function promote(standby: Nodes, body: { force?: true } = {}): Promise<void> {
   return until('the standby is promoted', async () => {
-    return (await standby.call('management', 'POST', '/mirror/promote', { body: {} })).status === 200;
+    return (await standby.call('management', 'POST', '/mirror/promote', { body })).status === 200;
   });
 }
 

@@ -3,7 +3,7 @@ export interface Release {
   readonly commit: string;
   /** The highest cluster version that it can run. Null for data format 1, which has none. */
   readonly version: number | null;
-  /** The name of its archives in test/fixtures/, if an earlier release has the same cluster version. */
+  /** The name of its archives in test/fixtures/, if an earlier build wrote those of its cluster version. */
   readonly fixture?: string;
 }
 
@@ -21,4 +21,5 @@ export const RELEASES: readonly Release[] = [
   { name: '0.9.0', commit: '1a347a150ac5a100182b768ae389f5e6ca6557b7', version: 20 },
   { name: '0.10.0', commit: 'b18d6476d7e47a203582fef71208a9693c81356a', version: 20, fixture: 'release-0.10.0' },
   { name: '0.11.0', commit: '133610909b302fcbd0a5de4d71dea41bd74335b1', version: 20, fixture: 'release-0.11.0' },
+  { name: '0.12.0', commit: 'c47bc7a0d652c8392c6e4710351a2df643531eb1', version: 21, fixture: 'release-0.12.0' },
 ];
