@@ -27,6 +27,14 @@ const VERSIONS = {
     /** A sort compares long values in full. An earlier node would rank its part of a page by their first 256 bytes. */
     'exact-sorts',
   ],
+  22: [
+    /** Queries and indexes order times by their instants. An earlier node would write and rank them as text. */
+    'ordered-times',
+    /** A number in a path selects an element of an array. An earlier node would take it for a name. */
+    'array-positions',
+    /** An operand of a filter may be an object or an array. An earlier node could not read such a filter. */
+    'container-operands',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

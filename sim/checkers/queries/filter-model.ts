@@ -45,7 +45,7 @@ export function modelValues(value: string, path: string): { values: string[]; is
     isMissing: ends.includes(undefined),
     hasArray:
       ends.some(isArray) ||
-      steps.some((step, i) => typeof step === 'string' && follow(root, steps.slice(0, i)).some(isArray)),
+      steps.some((step, i) => follow(root, steps.slice(0, i)).some((found) => passesThrough(found, step))),
   };
 }
 
@@ -92,8 +92,22 @@ function follow(value: Value | undefined, steps: readonly (string | number)[]): 
   if (steps.length === 0) return [value];
   if (value?.type === 'object') return follow(value.members.get(steps[0]!), steps.slice(1));
   if (value?.type !== 'array') return [undefined];
-  if (typeof steps[0] === 'number') return follow(value.items[steps[0]], steps.slice(1));
-  return value.items.flatMap((item) => (item.type === 'object' ? follow(item, steps) : []));
+  const step = steps[0]!;
+  if (!passesThrough(value, step)) return follow(value.items[Number(step)], steps.slice(1));
+  return value.items.flatMap((item, position) => [
+    ...(item.type === 'object' ? follow(item, steps) : []),
+    ...(String(position) === step && !hasMember(item, step) ? follow(item, steps.slice(1)) : []),
+  ]);
+}
+
+/** Whether the step enters the objects of an array. A name of digits does so only if an object has that member. */
+function passesThrough(value: Value | undefined, step: string | number): boolean {
+  if (value?.type !== 'array' || typeof step === 'number') return false;
+  return !/^(?:0|[1-9]\d{0,9})$/.test(step) || value.items.some((item) => hasMember(item, step));
+}
+
+function hasMember(value: Value, name: string): boolean {
+  return value.type === 'object' && value.members.has(name);
 }
 
 function elementsOrSelf(value: Value): readonly Value[] {
@@ -104,11 +118,14 @@ function membersOf(value: Value): [string, Value][] {
   return value.type === 'object' ? Array.from(value.members, ([name, member]) => [String(name), member]) : [];
 }
 
-function matches(filter: Value, value: Value): boolean {
+/** An array that `isElement` has positions, but other names do not pass through it. */
+function matches(filter: Value, value: Value, isElement = false): boolean {
   return membersOf(filter).every(([name, operand]) => {
-    if (name === '$and') return elementsOrSelf(operand).every((part) => matches(part, value));
-    if (name === '$or') return elementsOrSelf(operand).some((part) => matches(part, value));
-    const ends = follow(value, stepsOf(name));
+    if (name === '$and') return elementsOrSelf(operand).every((part) => matches(part, value, isElement));
+    if (name === '$or') return elementsOrSelf(operand).some((part) => matches(part, value, isElement));
+    const steps = stepsOf(name);
+    const isHidden = isElement && value.type === 'array' && !/^(?:0|[1-9]\d{0,9})$/.test(String(steps[0]));
+    const ends = follow(isHidden ? parse('{}') : value, steps);
     const values = ends.flatMap((end) => elementsOrSelf(end ?? NULL));
     return operand.type === 'object' ? allHold(operand, ends, values) : holds('$eq', operand, ends, values);
   });
@@ -172,9 +189,7 @@ function regExpOf(operand: Value): RegExp {
 function elementMatches(operand: Value, element: Value): boolean {
   const first = membersOf(operand)[0]?.[0] ?? '';
   if (/^\$\w/.test(first) && first !== '$and' && first !== '$or') return allHold(operand, [element], [element]);
-  if (element.type === 'array')
-    return matches(operand, { type: 'object', text: '{}', members: new Map(element.items.entries()) });
-  return element.type === 'object' && matches(operand, element);
+  return (element.type === 'object' || element.type === 'array') && matches(operand, element, true);
 }
 
 function compare(a: Value, b: Value, length: number): number {

@@ -1,5 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
-import { shortened } from '../pointer.js';
+import { arrayIndex, shortened } from '../pointer.js';
 import { conjuncts, operandText, type Comparison, type Condition, type FilterNode, type Operand } from './filter.js';
 import { NumberParts } from './number-parts.js';
 import { PathReader } from './path-reader.js';
@@ -155,7 +155,8 @@ export class Matcher {
     this.#elementReaders.push(reader, positionReader);
     const test = this.#compile(filter, (condition) => {
       const { path } = condition;
-      return this.#condition(condition, (typeof path.steps[0] === 'number' ? positionReader : reader).add(path));
+      const mayBePosition = arrayIndex(String(path.steps[0])) !== null;
+      return this.#condition(condition, (mayBePosition ? positionReader : reader).add(path));
     });
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.container) return false;

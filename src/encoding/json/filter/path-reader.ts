@@ -2,8 +2,13 @@
 // several times as much as reading them from the engine. So the paths of a request form a tree, and
 // the reader walks a value's bytes once: it follows the members that the tree has, skips all others,
 // and notes offsets. It allocates nothing, and checks nothing, because stored JSON is valid.
+//
+// A *numeral* is a name of digits, as in `items.0`. In an array it selects the element at that position, and the members
+// of that name in the array's objects. An element that has such a member is not selected itself. So no value is reached
+// in two ways, which would take exponential time for a path such as `0.0.0`.
 
 import { equalRanges } from '../../../base/bytes.js';
+import { arrayIndex } from '../pointer.js';
 import { PathValues } from './path-values.js';
 import type { Path } from './path.js';
 import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.js';
@@ -22,11 +27,18 @@ class Step {
   readonly children: Step[] = [];
   /** The steps that select one element of an array, by ascending position. */
   readonly elements: { readonly position: number; readonly step: Step }[] = [];
+  /** The children that are numerals, by ascending position. */
+  readonly numerals: Step[] = [];
+  /** The position that a numeral selects, or -1 for another step. */
+  position = -1;
+  /** For a numeral: how many objects of the array that is being read have this member, and where the last one begins. */
+  holders = 0;
+  lastHolder = -1;
   /** The values of the path that ends at this step, if there is such a path. */
   values: PathValues | null = null;
   /** The values of the paths that continue beyond this step. */
   readonly further: PathValues[] = [];
-  /** The part of `further` that continues with a name, and therefore enters every object of an array. */
+  /** The part of `further` that continues with a name that is no numeral, and therefore enters every object of an array. */
   readonly furtherByName: PathValues[] = [];
   /** Whether the object that is being read had this member already. */
   isSeen = false;
@@ -63,6 +75,12 @@ export class PathReader {
   readonly #all: PathValues[] = [];
   /** Room for a name without its escapes, if it is no longer than the longest step. */
   #name = new Uint8Array(4);
+  readonly #hasNumerals: boolean;
+
+  /** Without numerals, a name of digits is like any other name. Indexes from before cluster version 22 read so. */
+  constructor(hasNumerals = true) {
+    this.#hasNumerals = hasNumerals;
+  }
 
   /** Each `read` refills the returned object. Equal paths share one object. */
   add(path: Pick<Path, 'steps'>): PathValues {
@@ -70,14 +88,15 @@ export class PathReader {
     let step = this.#root;
     for (const next of path.steps) {
       way.push(step);
-      step = typeof next === 'number' ? step.element(next) : this.#member(step, bytesOfString(next));
+      step = typeof next === 'number' ? step.element(next) : this.#member(step, next);
     }
     if (step.values === null) {
       step.values = new PathValues();
       this.#all.push(step.values);
       for (const [i, earlier] of way.entries()) {
         earlier.further.push(step.values);
-        if (typeof path.steps[i] === 'string') earlier.furtherByName.push(step.values);
+        if (typeof path.steps[i] === 'string' && (way[i + 1] ?? step).position < 0)
+          earlier.furtherByName.push(step.values);
       }
     }
     return step.values;
@@ -97,13 +116,19 @@ export class PathReader {
   }
 
   /** Adds the step if it is new. */
-  #member(parent: Step, name: Uint8Array): Step {
+  #member(parent: Step, text: string): Step {
+    const name = bytesOfString(text);
     const known = parent.child(name, 0, name.length);
     if (known !== null) return known;
     const child = new Step(name);
     parent.children.push(child);
     parent.childLengths |= 1 << name.length;
     if (name.length + 4 > this.#name.length) this.#name = new Uint8Array(name.length + 4);
+    if (this.#hasNumerals) child.position = arrayIndex(text) ?? -1;
+    if (child.position >= 0) {
+      parent.numerals.push(child);
+      parent.numerals.sort((a, b) => a.position - b.position);
+    }
     return child;
   }
 
@@ -113,7 +138,7 @@ export class PathReader {
     if (first === OPEN_BRACKET) return this.#array(step, bytes, words, start, end);
     let after: number;
     if (first === OPEN_BRACE && step.children.length > 0) {
-      after = this.#object(step, bytes, words, start, end);
+      after = this.#object(step, bytes, words, start, end, false);
       for (let i = 0; i < step.elements.length; i++) noteMissing(step.elements[i]!.step, start);
     } else {
       after = skipValue(bytes, words, start, end);
@@ -124,26 +149,41 @@ export class PathReader {
   }
 
   #array(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
-    const { elements, furtherByName } = step;
+    const { elements, numerals, furtherByName } = step;
     for (let i = 0; i < furtherByName.length; i++) furtherByName[i]!.noteArrayOnWay(start);
+    for (let i = 0; i < numerals.length; i++) numerals[i]!.holders = 0;
     let selected = 0;
+    let passed = 0;
+    let objects = 0;
     let size = 0;
     let at = skipSpace(bytes, start + 1, end);
     while (at < end && bytes[at] !== CLOSE_BRACKET) {
       const isSelected = selected < elements.length && elements[selected]!.position === size;
       let after = isSelected ? this.#value(elements[selected++]!.step, bytes, words, at, end) : at;
-      if (bytes[at] === OPEN_BRACE && step.children.length > 0) after = this.#object(step, bytes, words, at, end);
-      else if (!isSelected) after = skipValue(bytes, words, at, end);
+      if (bytes[at] === OPEN_BRACE && step.children.length > 0) {
+        after = this.#object(step, bytes, words, at, end, true);
+        objects++;
+      }
+      if (passed < numerals.length && numerals[passed]!.position === size) {
+        const numeral = numerals[passed++]!;
+        if (numeral.holders === 0 || numeral.lastHolder !== at) after = this.#value(numeral, bytes, words, at, end);
+      }
+      if (after === at) after = skipValue(bytes, words, at, end);
       step.values?.addValue(at, after);
       size++;
       at = skipComma(bytes, after, end);
     }
     for (let i = selected; i < elements.length; i++) noteMissing(elements[i]!.step, start);
-    step.values?.addArray(start, size);
+    for (let i = 0; i < numerals.length; i++) {
+      const numeral = numerals[i]!;
+      if (numeral.holders > 0) noteArrayOnWay(numeral, start);
+      if (numeral.holders > 0 ? numeral.holders < objects : i >= passed) noteMissing(numeral, start);
+    }
+    step.values?.addArray(start, at + 1, size);
     return at + 1;
   }
 
-  #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number): number {
+  #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number, isElement: boolean): number {
     let at = skipMembers(bytes, words, start + 1, end, step.childLengths);
     while (at < end && bytes[at] === QUOTE) {
       const name = at + 1;
@@ -167,7 +207,12 @@ export class PathReader {
     }
     for (let i = 0; i < step.children.length; i++) {
       const child = step.children[i]!;
-      if (!child.isSeen) noteMissing(child, start);
+      if (!isElement || child.position < 0) {
+        if (!child.isSeen) noteMissing(child, start);
+      } else if (child.isSeen) {
+        child.holders++;
+        child.lastHolder = start;
+      }
       child.isSeen = false;
     }
     return at + 1;
@@ -183,4 +228,9 @@ function forget(step: Step, objectStart: number): void {
 function noteMissing(step: Step, parentStart: number): void {
   step.values?.noteMissing(parentStart);
   for (let i = 0; i < step.further.length; i++) step.further[i]!.noteMissing(parentStart);
+}
+
+function noteArrayOnWay(step: Step, arrayStart: number): void {
+  step.values?.noteArrayOnWay(arrayStart);
+  for (let i = 0; i < step.further.length; i++) step.further[i]!.noteArrayOnWay(arrayStart);
 }

@@ -1,9 +1,9 @@
 import { NO_BYTES } from '../../../base/bytes.js';
 
 const NOWHERE = -1;
-/** A span is stored as (start, end), and an array as (start, number of its first element, size). */
+/** A span is stored as (start, end), and an array as (start, number of its first element, size, end). */
 const SPAN_FIELDS = 2;
-const ARRAY_FIELDS = 3;
+const ARRAY_FIELDS = 4;
 /** `release` shrinks buffers that are larger than this many numbers. */
 const MAX_KEPT_NUMBERS = 16;
 
@@ -62,6 +62,14 @@ export class PathValues {
     return this.#arrays[array * ARRAY_FIELDS + 2]!;
   }
 
+  arrayStart(array: number): number {
+    return this.#arrays[array * ARRAY_FIELDS]!;
+  }
+
+  arrayEnd(array: number): number {
+    return this.#arrays[array * ARRAY_FIELDS + 3]!;
+  }
+
   // Only PathReader calls the methods below.
 
   release(): void {
@@ -84,12 +92,13 @@ export class PathValues {
   }
 
   /** The array's elements are the last `size` values. */
-  addArray(start: number, size: number): void {
+  addArray(start: number, end: number, size: number): void {
     const at = this.arrayCount++ * ARRAY_FIELDS;
     if (at + ARRAY_FIELDS > this.#arrays.length) this.#arrays = doubled(this.#arrays);
     this.#arrays[at] = start;
     this.#arrays[at + 1] = this.count - size;
     this.#arrays[at + 2] = size;
+    this.#arrays[at + 3] = end;
   }
 
   noteMissing(offset: number): void {
@@ -102,7 +111,7 @@ export class PathValues {
 
   forgetFrom(offset: number): void {
     while (this.count > 0 && this.start(this.count - 1) >= offset) this.count--;
-    while (this.arrayCount > 0 && this.#arrays[(this.arrayCount - 1) * ARRAY_FIELDS]! >= offset) this.arrayCount--;
+    while (this.arrayCount > 0 && this.arrayStart(this.arrayCount - 1) >= offset) this.arrayCount--;
     if (this.#firstMissing >= offset) this.#firstMissing = NOWHERE;
     if (this.#firstArrayOnWay >= offset) this.#firstArrayOnWay = NOWHERE;
   }
