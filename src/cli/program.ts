@@ -40,8 +40,13 @@ const KEY_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'patch [key] [patch]',
-    summary: 'change parts of a JSON value with a merge patch, an update or a JSON patch',
+    summary: 'change parts of a JSON value with a merge patch or a JSON patch',
     load: async () => (await import('./commands/data/key-commands.js')).definePatch,
+  },
+  {
+    usage: 'update [key] [update]',
+    summary: 'change parts of a JSON value with operators such as $set and $inc',
+    load: async () => (await import('./commands/data/key-commands.js')).defineUpdate,
   },
   {
     usage: 'incr <key> [amount]',

@@ -24,7 +24,15 @@ test('the options of a command come before the connection options', async () => 
 });
 
 test('-y is short for --yes', async () => {
-  for (const command of ['del', 'patch', 'restore', 'auth replace-keys', 'cluster upgrade', 'mirror promote']) {
+  for (const command of [
+    'del',
+    'patch',
+    'update',
+    'restore',
+    'auth replace-keys',
+    'cluster upgrade',
+    'mirror promote',
+  ]) {
     assert.match(await helpOf(...command.split(' ')), /-y, --yes/, command);
   }
 });

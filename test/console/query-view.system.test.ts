@@ -271,16 +271,16 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     assert.doesNotMatch(await send('GET', 'indexes'), /"all"/);
   });
 
-  await t.test('the matching keys are patched and deleted after their number is shown', async () => {
+  await t.test('the matching keys are updated and deleted after their number is shown', async () => {
     await putMany('task:', 5, (n) => ({ n }));
     await open({ prefix: 'task:', filter: '{"n":{"$gt":1}}' });
     await summary('3 keys');
-    await button('Patch…').click();
+    await button('Update…').click();
     await dialog.getByRole('textbox').fill('{$set: {done: true}}');
     await page.route('**/query/patch', (route) => route.fulfill({ status: 429, json: { code: 'rate_limited' } }), {
       times: 1,
     });
-    await button('Patch 3 keys', dialog).click();
+    await button('Update 3 keys', dialog).click();
     await page.getByRole('columnheader', { name: 'done' }).waitFor();
     await button('Delete…').click();
     await dialog.getByRole('textbox').fill('delete');

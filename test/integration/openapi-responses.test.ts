@@ -200,6 +200,7 @@ async function callKeys(t: TestContext, api: Caller, node: SingleNode): Promise<
     { op: 'get', key: 'absent' },
     { op: 'put', key: 'f', value: 1, ttl: 600 },
     { op: 'patch', key: 'a', patch: { n: 3 } },
+    { op: 'update', key: 'a', update: { $set: { n: 3 } }, upsert: true },
     { op: 'increment', key: 'counter', ttl: 600 },
     { op: 'touch', key: 'c', ttl: 600 },
     { op: 'delete', key: 'e' },

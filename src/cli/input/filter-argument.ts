@@ -22,9 +22,9 @@ export function filterArgument(text: string, name = 'the filter'): Buffer {
   return toJson(text, name, text.trimStart().startsWith('{') ? undefined : FILTER_FORM);
 }
 
-/** Works like `filterArgument`, for the patch that is applied to the matching values. */
-export function patchArgument(text: string): Buffer {
-  return toJson(text, 'the patch');
+/** Works like `filterArgument`, for the patch or the update that is applied to the matching values. */
+export function changeArgument(text: string, kind: 'patch' | 'update'): Buffer {
+  return toJson(text, `the ${kind}`);
 }
 
 function toJson(text: string, name: string, knownAdvice?: string): Buffer {

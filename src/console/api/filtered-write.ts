@@ -6,12 +6,12 @@ const RETRY_MS = 1000;
 /** A step may have changed keys if it ends with one of these statuses. 0 means that there was no response. */
 const UNCERTAIN_STATUSES = [0, 500, 502, 504];
 
-/** `filter` and `patch` are valid JSON text, so their numbers keep every digit. */
+/** `filter` and the change are valid JSON text, so their numbers keep every digit. */
 interface FilteredWrite {
   readonly prefix: string;
   readonly filter: string;
-  /** Without a patch, the keys are deleted. */
-  readonly patch?: string;
+  /** Without a change, the keys are deleted. */
+  readonly change?: { readonly member: 'patch' | 'update'; readonly json: string };
   readonly timeout: number;
   readonly dryRun?: true;
   readonly ifUnchangedSince?: number;
@@ -19,11 +19,11 @@ interface FilteredWrite {
 }
 
 export async function writeByFilter(
-  { filter, patch, signal, ...members }: FilteredWrite,
+  { filter, change, signal, ...members }: FilteredWrite,
   onProgress?: (total: FilteredWriteResult) => void,
 ): Promise<FilteredWriteResult> {
-  const path = `/api/v1/query/${patch === undefined ? 'delete' : 'patch'}`;
-  const texts = `"filter":${filter}${patch === undefined ? '' : `,"patch":${patch}`}`;
+  const path = `/api/v1/query/${change === undefined ? 'delete' : 'patch'}`;
+  const texts = `"filter":${filter}${change === undefined ? '' : `,"${change.member}":${change.json}`}`;
   let total = ZERO_TOTALS;
   let cursor: string | undefined;
   do {

@@ -15,6 +15,23 @@ import { useLoaded } from '../state/poll.js';
 import { useBlocked } from '../state/session.js';
 import type { QueryForm } from './query-form.js';
 
+/** `member` is the member of the request that holds the change. */
+const ACTIONS = {
+  Patch: {
+    member: 'patch',
+    label: 'Merge patch or JSON patch',
+    missing: 'Type a patch in JSON first',
+    done: 'Patched',
+  },
+  Update: {
+    member: 'update',
+    label: 'Operators, such as {$inc: {total: 1}}',
+    missing: 'Type an update in JSON first',
+    done: 'Updated',
+  },
+  Delete: { member: null, label: 'To continue, type "delete"', missing: 'Type "delete" first', done: 'Deleted' },
+} as const;
+
 interface ChangeProps {
   /** The query whose results are shown. */
   readonly form: QueryForm;
@@ -22,11 +39,11 @@ interface ChangeProps {
 }
 
 interface DialogProps extends ChangeProps {
-  readonly action: 'Patch' | 'Delete';
+  readonly action: keyof typeof ACTIONS;
   readonly onClose: () => void;
 }
 
-/** The buttons that patch or delete all keys that a query matches. */
+/** The buttons that patch, update or delete all keys that a query matches. */
 export function ChangeMatches({ form, onChanged }: ChangeProps): JSX.Element {
   const [action, setAction] = useState<DialogProps['action'] | null>(null);
   const unwritable = useBlocked('write', { prefix: form.prefix });
@@ -35,6 +52,9 @@ export function ChangeMatches({ form, onChanged }: ChangeProps): JSX.Element {
     <>
       <Button blocked={blocked} onClick={() => setAction('Patch')}>
         Patch…
+      </Button>
+      <Button blocked={blocked} onClick={() => setAction('Update')}>
+        Update…
       </Button>
       <Button blocked={blocked} onClick={() => setAction('Delete')}>
         Delete…
@@ -47,25 +67,25 @@ export function ChangeMatches({ form, onChanged }: ChangeProps): JSX.Element {
 }
 
 function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.Element {
-  const isPatch = action === 'Patch';
+  const { member, label, missing, done } = ACTIONS[action];
   const stop = useMemo(() => new AbortController(), []);
   useEffect(() => () => stop.abort(), []);
   const { prefix, filter, timeout } = form;
   const selection = { prefix, filter: fromRelaxedJson(filter).json, timeout, signal: stop.signal };
   const { value: found, error } = useLoaded(() => writeByFilter({ ...selection, dryRun: true }), [form]);
   const [typed, setTyped] = useState('');
-  const patch = fromRelaxedJson(typed).json;
+  const { json } = fromRelaxedJson(typed);
   const [progress, setProgress] = useState<FilteredWriteResult | null>(null);
   const whyBlocked = (): string | null => {
     if (found === null) return error === null ? 'Counting the keys' : 'The keys could not be counted';
-    if (isPatch) return syntaxProblem(patch) === null ? null : 'Type a patch in JSON first';
-    return typed === 'delete' ? null : 'Type "delete" first';
+    const isReady = member === null ? typed === 'delete' : syntaxProblem(json) === null;
+    return isReady ? null : missing;
   };
   const run = async (): Promise<void> => {
     if (found === null || whyBlocked() !== null) return;
-    // With the revision of the count, a second attempt after an error patches no key twice.
-    const request = { ...selection, ifUnchangedSince: found.revision, ...(isPatch && { patch }) };
-    report(isPatch ? 'Patched' : 'Deleted', await writeByFilter(request, setProgress));
+    // With the revision of the count, a second attempt after an error changes no key twice.
+    const request = { ...selection, ifUnchangedSince: found.revision, ...(member && { change: { member, json } }) };
+    report(done, await writeByFilter(request, setProgress));
     onChanged();
   };
   return (
@@ -82,11 +102,7 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
         This changes the keys with the prefix <code>{JSON.stringify(prefix)}</code> that match <code>{filter}</code>.
         Keys that are written after this dialog opened are skipped. If you cancel, the changes so far remain.
       </p>
-      <Field
-        label={isPatch ? 'Merge patch, update or JSON patch' : 'To continue, type "delete"'}
-        value={typed}
-        onInput={setTyped}
-      />
+      <Field label={label} value={typed} onInput={setTyped} />
       {progress !== null && <p role="status">Keys changed: {changedText(progress)}</p>}
     </Confirm>
   );

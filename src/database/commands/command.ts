@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
-import type { PatchFormat } from '../../encoding/json/update-syntax.js';
+import type { PatchFormat } from '../../encoding/json/parse-patch.js';
 import type { Condition } from './condition.js';
 import type { Key } from './key.js';
 import type { ReadRange } from './state.js';

@@ -59,10 +59,12 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   }),
 };
 
-function upsertProblem({ format, upsert }: Patch): CairnError | null {
-  if (upsert !== true || format === 'update') return null;
+/** `upsert: false` is rejected too, because a merge patch would create the key despite it. */
+export function upsertProblem({ format, upsert }: Pick<Patch, 'format' | 'upsert'>): CairnError | null {
+  if (upsert === undefined || format === 'update') return null;
   return invalidRequest(
-    'upsert needs an update, such as {"$set":{"a":1}}. A merge patch always creates its key, and a JSON patch never does',
+    'only an update takes upsert, so use `update` in place of `patch`, or a PATCH with the type application/json. ' +
+      'A JSON patch never creates its key. A merge patch does, unless a condition such as If-Match: * forbids it',
   );
 }
 
@@ -73,7 +75,7 @@ export function patchOf(key: Key, fields: NonNullable<RequestFields['patch']>): 
     kind: 'patch',
     key,
     format: PATCH_FORMATS[format ?? 0] ?? 'merge',
-    upsert: upsert === true,
+    ...(upsert === true && { upsert }),
     patch: patch ?? new Uint8Array(0),
     expiry: typeof ttlSeconds === 'number' ? { ttlSeconds, expiresAtMs: 0 } : null,
     condition: conditionOf(condition),

@@ -4,7 +4,7 @@ import { JsonText } from './json-text.js';
 import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
 import { withinSizeLimit } from './patched-value.js';
 import { pointerTo, shortened } from './pointer.js';
-import { findPathInto, findUpdateSyntax, mayBePath, PATH_REMEDY } from './update-syntax.js';
+import { findUpdateSyntax } from './update-syntax.js';
 import { TextWriter } from './write.js';
 
 /** The limit for all objects of a patch together. */
@@ -128,22 +128,17 @@ class Merge {
       }
       this.#path.pop();
     }
-    let pathLike: string[] | undefined;
     for (let position = 0; position < names.length; position++) {
       const name = names[position]!;
-      if (isDone[position] === 1) continue;
-      if (mayBePath(patch, name)) (pathLike ??= []).push(patch.string(name));
-      if (patch.isNull(name + 1)) continue;
+      if (isDone[position] === 1 || patch.isNull(name + 1)) continue;
       members.startNew(patch, name);
       writeWithoutNulls(patch, name + 1, result);
     }
     members.finish();
-    const path = pathLike && findPathInto(target, old, pathLike);
-    if (path !== undefined) throw this.#failure(`a merge patch takes names, not paths. ${PATH_REMEDY}`, path);
   }
 
-  #failure(problem: string, ...lastName: string[]): CairnError {
-    const pointer = shortened(pointerTo([...this.#path.map((name) => this.#patch.string(name)), ...lastName]));
+  #failure(problem: string): CairnError {
+    const pointer = shortened(pointerTo(this.#path.map((name) => this.#patch.string(name))));
     return new CairnError('patch_failed', `${JSON.stringify(pointer)}: ${problem}`, { extra: { path: pointer } });
   }
 }

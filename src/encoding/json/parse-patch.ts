@@ -1,8 +1,8 @@
 import { JsonPatch } from './json-patch.js';
 import { MergePatch } from './merge-patch.js';
-import type { PatchFormat } from './update-syntax.js';
 import { Update } from './update/update.js';
 
+export type PatchFormat = 'merge' | 'json' | 'update';
 export type ParsedPatch = MergePatch | JsonPatch | Update;
 
 /** Keeps a view of `patch`. Throws `invalid_json` or `invalid_request`. */

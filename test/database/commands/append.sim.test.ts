@@ -172,7 +172,7 @@ test('Rule nothing-new-before-the-version: updates, appends and filters wait for
   const world = await RoomWorld.begun(t, 3, LOWEST_VERSION);
   const txns = [
     { success: [APPEND] },
-    { success: [{ op: 'patch', key: 'a', patch: { $inc: { n: 1 } }, upsert: true }] },
+    { success: [{ op: 'update', key: 'a', update: { $inc: { n: 1 } }, upsert: true }] },
     { compare: [{ key: 'a', filter: {} }] },
   ];
   const commands = [...txns.map(txnOfJson), txnOfJson(txns[1]!).success[0] as Txn['success'][0] & { kind: 'patch' }];

@@ -32,16 +32,11 @@ test('a list of operations is refused', () => {
   }
 });
 
-test('a name that is a path into the stored value is refused', () => {
-  for (const name of ['address.city', 'address[city]', 'tags.0', 'tags[0]', 'tags[]', 'tags.$.n']) {
-    for (const value of [1, null]) {
-      assert.throws(() => patched(JSON.stringify({ [name]: value })), {
-        code: 'patch_failed',
-        extra: { path: '/' + name },
-      });
-    }
+test('a name is never a path, whatever the stored value holds', () => {
+  for (const name of ['tags.1', 'tags[0]', 'address.city']) {
+    assert.equal(patched(`{"${name}":1}`), `${STORED.slice(0, -1)},"${name}":1}`);
+    assert.equal(patched(`{"${name}":null}`), STORED);
   }
-  assert.throws(() => patched('{"in":{"a.b":2}}'), { extra: { path: '/in/a.b' } });
 });
 
 test('names and lists that only resemble these mistakes are data', () => {

@@ -1,4 +1,4 @@
-// `cairn patch --filter` and `cairn del --filter`: count the matching keys, ask for confirmation, and change them.
+// `cairn patch`, `cairn update` and `cairn del` with --filter: count the matching keys, ask for confirmation, and change them.
 
 import { ClientError, FilteredWriteError } from '../../../client/errors.js';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.js';
@@ -19,19 +19,25 @@ export interface FilterFlags {
 }
 
 type Flags = SelectionFlags & FilterFlags & { readonly ttl?: number; readonly keyBase64?: true };
-type Send = (options: Partial<PatchManyOptions>) => Promise<FilteredWriteResult>;
+type Send = (options: Pick<PatchManyOptions, 'dryRun' | 'runId' | 'onProgress'>) => Promise<FilteredWriteResult>;
+type Change = { readonly kind: 'patch' | 'update'; readonly json: Buffer } | { readonly kind: 'delete' };
 
-/** Deletes the matching keys if `patch` is null. */
+const WORDS = {
+  patch: { question: 'Patch', progress: 'patching' },
+  update: { question: 'Update', progress: 'updating' },
+  delete: { question: 'Delete', progress: 'deleting' },
+} as const;
+
 export async function runFilteredWrite(
   terminal: Terminal,
   prefix: string,
-  patch: Buffer | null,
+  change: Change,
   flags: Flags,
 ): Promise<void> {
   if (flags.keyBase64) throw new UsageError('--filter cannot be combined with --key-base64; give the prefix as text');
   if (!flags.dryRun) requireYesOrTerminal(terminal, flags);
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
-    const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
+    const send = senderOf(client, { prefix, filter: filter! }, change, flags);
     const counted = await countMatches(send, flags);
     const { matched, skipped, failed, revision, runId } = counted;
     if (flags.dryRun) {
@@ -48,13 +54,13 @@ export async function runFilteredWrite(
       await confirm(
         terminal,
         flags,
-        `${patch === null ? 'Delete' : 'Patch'} ${matched - skipped - failed} of the ${count} ${keys}?`,
+        `${WORDS[change.kind].question} ${matched - skipped - failed} of the ${count} ${keys}?`,
       );
     }
     const advice = adviceFor(counted);
     // This is printed first, because a killed command could not print it.
     if (advice !== null) say(terminal, `If this run is interrupted, repeat it ${advice}.`);
-    const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
+    const progress = startProgress(terminal, WORDS[change.kind].progress, matched);
     let reached = ZERO_TOTALS;
     const onProgress = (total: FilteredWriteResult): void => {
       reached = total;
@@ -85,14 +91,16 @@ async function countMatches(send: Send, { runId }: Flags): Promise<FilteredWrite
 function adviceFor({ runId }: FilteredWriteResult): string | null {
   return runId === undefined
     ? null
-    : `with --run-id ${runId} within 24 hours, so that each key is patched exactly once`;
+    : `with --run-id ${runId} within 24 hours, so that each key is changed exactly once`;
 }
 
-function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buffer | null, flags: Flags): Send {
+function senderOf(client: CairnClient, selection: DeleteManyOptions, change: Change, flags: Flags): Send {
   const { ifUnchangedSince, timeout, ttl } = flags;
   const given = { ...selection, ...(ifUnchangedSince && { ifUnchangedSince }), ...(timeout && { timeout }) };
-  if (patch === null) return (options) => client.deleteMany({ ...given, ...options });
-  return (options) => client.patchMany({ ...given, ...options, patch, ...(ttl !== undefined && { ttlSeconds: ttl }) });
+  if (change.kind === 'delete') return (options) => client.deleteMany({ ...given, ...options });
+  const withTtl = { ...given, ...(ttl !== undefined && { ttlSeconds: ttl }) };
+  if (change.kind === 'update') return (options) => client.updateMany({ ...withTtl, ...options, update: change.json });
+  return (options) => client.patchMany({ ...withTtl, ...options, patch: change.json });
 }
 
 async function report(

@@ -44,9 +44,12 @@ export type ValueOptions = {
 
 type PutOptions = ConditionOptions & ValueOptions;
 type TouchOptions = ConditionOptions & { readonly ttl: number };
-type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'> & { readonly upsert?: true };
+type ChangeKind = 'patch' | 'update';
+type ChangeOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'> & { readonly upsert?: true };
 
 const RAW_REMEDY = '--content-type application/octet-stream for other bytes';
+const FILTER_HELP = `With --filter, each key changes atomically and only if it still matches. The whole run is not a
+transaction. Exit code 1 when some keys were rejected, for example by a schema.`;
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
@@ -106,47 +109,68 @@ Examples:
 }
 
 export function definePatch(patch: Command, terminal: Terminal): void {
-  patch.option('--file <path>', 'read the patch from a file; - is standard input').addOption(ttlOption());
-  patch
-    .addOption(
-      new Option('--upsert', 'with an update: create the key if it does not exist').conflicts(['prefix', 'all']),
-    )
-    .option('--prefix <prefix>', 'patch the keys with this prefix that match --filter; asks for confirmation')
-    .option('--all', 'patch all keys that match --filter; asks for confirmation')
-    .option('--run-id <id>', 'with --filter: continue the interrupted update or JSON patch that has printed this id');
-  addConditions(addFilterOptions(patch))
-    .addHelpText(
-      'after',
-      `
-An object with MongoDB's operators is an update: $set, $unset, $inc, $min, $max, $push, $addToSet,
-$pull and $setOnInsert. Put it in single quotes, because the shell replaces $set.
-Another object is a merge patch (RFC 7396): its members replace those of the value, null removes one.
+  patch.addOption(new Option('--upsert').hideHelp()).on('option:upsert', () => {
+    throw new UsageError('only an update takes --upsert, so use `cairn update`');
+  });
+  defineChange(patch, 'patch', terminal).addHelpText(
+    'after',
+    `
+An object is a merge patch (RFC 7396): its members replace those of the value, null removes one.
 An array is a JSON patch (RFC 6902): a list of operations that are done in order, all or none.
+For operators such as $set, use \`cairn update\`.
 The rest of the value keeps its text, and the key keeps its expiry.
 Exit code 3 when there is no value to patch.
 
 Examples:
   cairn patch user:123 '{"age":31,"nickname":null}'
-  cairn patch room:7 '{"$addToSet":{"members":"ann"},"$inc":{"stats.joins":1}}' --upsert
   cairn patch user:123 '[{"op":"test","path":"/age","value":30},{"op":"replace","path":"/age","value":31}]'
   cairn patch --prefix order: --filter '{"status":"open"}' '{"status":"late"}' --dry-run
 
-With --filter, each key changes atomically and only if it still matches. The whole run is not a
-transaction. Exit code 1 when some keys were rejected, for example by a schema.`,
-    )
-    .action(async (first: string | undefined, second: string | undefined, options: PatchCommandOptions) => {
-      const hasKey = (options.prefix ?? options.all) === undefined || second !== undefined;
-      checkSelection('patch', hasKey ? first : undefined, options);
-      if (hasKey) return runPatch(terminal, first!, second, options);
-      if (options.filter === undefined)
-        throw new UsageError("--filter is required; pass --filter '{}' to patch all JSON values");
-      const bytes = await patchBytes(terminal, first, options);
-      const { runFilteredWrite } = await import('./filtered-write.js');
-      const { patchArgument } = await import('../../input/filter-argument.js');
-      // The patch stands beside a filter, so it has the same relaxed syntax.
-      return runFilteredWrite(terminal, options.prefix ?? '', patchArgument(bytes.toString()), options);
-    });
-  addPrintedKeyOptions(patch);
+${FILTER_HELP}`,
+  );
+}
+
+export function defineUpdate(update: Command, terminal: Terminal): void {
+  update.addOption(new Option('--upsert', 'create the key if it does not exist').conflicts(['prefix', 'all']));
+  defineChange(update, 'update', terminal).addHelpText(
+    'after',
+    `
+An update is an object with MongoDB's operators: $set, $unset, $inc, $min, $max, $push, $addToSet,
+$pull and $setOnInsert. Put it in single quotes, because the shell replaces $set.
+The rest of the value keeps its text, and the key keeps its expiry.
+Exit code 3 when there is no value to update.
+
+Examples:
+  cairn update user:123 '{"$set":{"address.city":"Bern"},"$unset":{"nickname":""}}'
+  cairn update room:7 '{"$addToSet":{"members":"ann"},"$inc":{"stats.joins":1}}' --upsert
+  cairn update --prefix order: --filter '{"status":"open"}' '{"$inc":{"reminders":1}}' --dry-run
+
+${FILTER_HELP}`,
+  );
+}
+
+function defineChange(command: Command, kind: ChangeKind, terminal: Terminal): Command {
+  const repeatable = kind === 'patch' ? 'JSON patch' : kind;
+  command
+    .option('--file <path>', `read the ${kind} from a file; - is standard input`)
+    .addOption(ttlOption())
+    .option('--prefix <prefix>', `${kind} the keys with this prefix that match --filter; asks for confirmation`)
+    .option('--all', `${kind} all keys that match --filter; asks for confirmation`)
+    .option('--run-id <id>', `with --filter: continue the interrupted ${repeatable} that has printed this id`);
+  addPrintedKeyOptions(addConditions(addFilterOptions(command)));
+  return command.action(async (first: string | undefined, second: string | undefined, options: ChangeOptions) => {
+    const hasKey = (options.prefix ?? options.all) === undefined || second !== undefined;
+    checkSelection(kind, hasKey ? first : undefined, options);
+    if (hasKey) return runChange(terminal, kind, first!, second, options);
+    if (options.filter === undefined)
+      throw new UsageError(`--filter is required; pass --filter '{}' to ${kind} all JSON values`);
+    const bytes = await changeBytes(terminal, kind, first, options);
+    const { runFilteredWrite } = await import('./filtered-write.js');
+    const { changeArgument } = await import('../../input/filter-argument.js');
+    // The change stands beside a filter, so it has the same relaxed syntax.
+    const json = changeArgument(bytes.toString(), kind);
+    return runFilteredWrite(terminal, options.prefix ?? '', { kind, json }, options);
+  });
 }
 
 export function defineTouch(touch: Command, terminal: Terminal): void {
@@ -200,7 +224,7 @@ Nodes keep old versions for 10 minutes, or as long as their --history-window say
       if (key !== undefined) return runDelete(terminal, key, options);
       if (options.filter !== undefined) {
         const { runFilteredWrite } = await import('./filtered-write.js');
-        return runFilteredWrite(terminal, options.prefix ?? '', null, options);
+        return runFilteredWrite(terminal, options.prefix ?? '', { kind: 'delete' }, options);
       }
       const given = options.prefix === undefined ? new Uint8Array(0) : keyArgument(options.prefix, options);
       // Loads a library for the progress that other commands have no use for.
@@ -320,7 +344,7 @@ export async function givenContent(
 }
 
 /** `argument` is undefined if the text comes from a file or standard input, where no shell has changed it. */
-function notJsonText(what: 'value' | 'patch', problem: Error, argument: string | undefined): string {
+function notJsonText(what: 'value' | ChangeKind, problem: Error, argument: string | undefined): string {
   return `the ${what} is not JSON: ${problem.message}${argument === undefined ? '' : `. ${QUOTING_HINT}`}`;
 }
 
@@ -337,46 +361,50 @@ function jsonValueOf(given: Buffer, { string, file = '-' }: ValueOptions): Buffe
   }
 }
 
-async function runPatch(
+async function runChange(
   terminal: Terminal,
+  kind: ChangeKind,
   text: string,
-  patch: string | undefined,
-  options: PatchCommandOptions,
+  change: string | undefined,
+  options: ChangeOptions,
 ): Promise<void> {
   const key = keyArgument(text, options);
-  const bytes = await patchBytes(terminal, patch, options);
+  const bytes = await changeBytes(terminal, kind, change, options);
   const problem = jsonProblem(bytes, 0, bytes.length);
-  if (problem !== null) throw new UsageError(notJsonText('patch', problem, patch));
+  if (problem !== null) throw new UsageError(notJsonText(kind, problem, change));
   const { revision } = await withClient(options, (client) =>
-    client.patch(key, bytes, { ...writeOptions(options), ...(options.upsert && { upsert: true }) }),
+    kind === 'patch'
+      ? client.patch(key, bytes, writeOptions(options))
+      : client.update(key, bytes, { ...writeOptions(options), upsert: options.upsert === true }),
   );
   await writeRecord(terminal, options.output, { revision }, key);
 }
 
-async function patchBytes(
+async function changeBytes(
   terminal: Terminal,
-  patch: string | undefined,
-  options: PatchCommandOptions,
+  kind: ChangeKind,
+  change: string | undefined,
+  options: ChangeOptions,
 ): Promise<Buffer> {
   // As a merge patch, the remains of "{\"$inc\":{\"n\":1}}" would store a member with an empty name.
-  if (patch !== undefined && /^\s*\{\s*""\s*:\s*\{/.test(patch)) {
+  if (change !== undefined && /^\s*\{\s*""\s*:\s*\{/.test(change)) {
     throw new UsageError(
-      'the patch begins with an empty name. A shell removes an operator such as $set in double quotes, so put the ' +
-        'patch in single quotes. If the name is meant to be empty, pass the patch with --file',
+      `the ${kind} begins with an empty name. A shell removes an operator such as $set in double quotes, so give ` +
+        '`cairn update` its operators in single quotes. To patch an empty name, pass the patch with --file',
     );
   }
-  return utf8Bytes(await givenBytes(terminal, 'patch', patch, options.file), sourceName(options.file ?? '-'));
+  return utf8Bytes(await givenBytes(terminal, kind, change, options.file), sourceName(options.file ?? '-'));
 }
 
-/** The value or patch from the command line, a file or standard input. */
+/** The value, patch or update from the command line, a file or standard input. */
 async function givenBytes(
   terminal: Terminal,
-  command: 'put' | 'append' | 'patch',
+  command: 'put' | 'append' | ChangeKind,
   text: string | undefined,
   file: string | undefined,
 ): Promise<Uint8Array> {
-  const what = command === 'patch' ? 'patch' : 'value';
-  if (text !== undefined && file !== undefined) throw new UsageError(`pass either a ${what} or --file, not both`);
+  const what = command === 'put' || command === 'append' ? 'value' : command;
+  if (text !== undefined && file !== undefined) throw new UsageError(`pass either the ${what} or --file, not both`);
   if (text === undefined && file === undefined && terminal.stdin.isTTY) {
     const help = `see \`cairn ${command} --help\``;
     throw new UsageError(`the ${what} is missing: pass it as an argument, with --file or on standard input; ${help}`);
@@ -385,7 +413,7 @@ async function givenBytes(
 }
 
 /** Rejects flags that would have no effect, because each of them is meant to protect keys. */
-function checkSelection(command: 'patch' | 'del', key: string | undefined, options: ManyKeysOptions): void {
+function checkSelection(command: ChangeKind | 'del', key: string | undefined, options: ManyKeysOptions): void {
   const { prefix, all, filter, dryRun, ifRevision, ifExists, ifAbsent, ifUnchangedSince, timeout } = options;
   if ([key, prefix, all].filter((each) => each !== undefined).length !== 1) {
     throw new UsageError(`pass exactly one of a key, --prefix and --all; see \`cairn ${command} --help\``);
@@ -402,7 +430,7 @@ function checkSelection(command: 'patch' | 'del', key: string | undefined, optio
   if (filter === undefined && options.runId !== undefined) throw new UsageError('--run-id requires --filter');
   // An empty variable in a script must not select everything.
   if (prefix === '') {
-    const verb = command === 'del' ? 'delete' : 'patch';
+    const verb = command === 'del' ? 'delete' : command;
     throw new UsageError(`the prefix is empty. To ${verb} all keys, use --all`);
   }
 }

@@ -47,7 +47,7 @@ The file holds the JSON that POST /api/v1/kv/txn takes; - or no file is standard
 comparisons hold, the operations in "success" are carried out, otherwise those in "failure". All
 changes take effect together. Exit code 4 when a comparison does not hold.
 
-Operations: put, delete, get, patch, increment, append, touch.
+Operations: put, delete, get, patch, update, increment, append, touch.
 Comparisons: {"key","revision":7}, {"key","exists":false}, {"key","filter":{"members":"ann"}}, and
 {"key","target":"value","op":">=","value":30}; also with the target revision, exists or path.
 For a range: {"prefix","unchangedSince":7}, or with "startKey" and "endKey" instead of "prefix".
@@ -123,8 +123,9 @@ function operationOf(operation: Operation): TxnOperation {
     case 'get':
       return { get: key };
     case 'patch': {
-      const { patch: changes, expiry, upsert } = operation;
-      return { patch: key, changes, ...(expiry && { ttlSeconds: expiry.ttlSeconds }), ...(upsert && { upsert }) };
+      const { patch: changes, format, expiry, upsert = false } = operation;
+      const ttl = expiry && { ttlSeconds: expiry.ttlSeconds };
+      return format === 'update' ? { update: key, changes, upsert, ...ttl } : { patch: key, changes, ...ttl };
     }
     case 'increment': {
       const { path, by, createParents = false, ttlSeconds } = operation;
@@ -158,9 +159,10 @@ function answerJson({ succeeded, revision, results, failedCompare }: TxnAnswer<R
 
 function answerTable(operations: readonly Operation[], { results }: TxnAnswer<RawTxnResult>): string {
   const rows = results.map((result, i) => {
-    const { kind, key } = operations[i]!;
+    const operation = operations[i]!;
+    const kind = operation.kind === 'patch' && operation.format === 'update' ? 'update' : operation.kind;
     const [revision, found] = result === null ? ['', 'nothing'] : [String(result.revision), resultCell(result)];
-    return [kind, keyCell(result?.key === undefined ? key.bytes : Buffer.from(result.key)), revision, found];
+    return [kind, keyCell(result?.key === undefined ? operation.key.bytes : Buffer.from(result.key)), revision, found];
   });
   return table(['OPERATION', 'KEY', 'REVISION', 'RESULT'], rows);
 }

@@ -147,7 +147,7 @@ function operatorOf(name: string): Operator {
   const found = JSON.stringify(shortened(name));
   if (!name.startsWith('$')) {
     const advice = name === 'upsert' ? 'It is an option of the call, as in ?upsert=true' : 'Put it into $set';
-    throw refusal('', `operators cannot be mixed with the member ${found}. ${advice}`);
+    throw refusal('', `expected only operators, found the member ${found}. ${advice}`);
   }
   const remedy = REMEDIES.get(name) ?? 'Names are case-sensitive, and Cairn has no other operators';
   throw refusal('', `expected one of ${OPERATORS.join(', ')}, found ${found}. ${remedy}`);

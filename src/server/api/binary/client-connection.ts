@@ -122,6 +122,7 @@ export class ClientConnection implements Session {
   readonly #splitter: FrameSplitter;
   #state: State = 'hello';
   identity: Identity | null = null;
+  clientMinor = 0;
   service: Service;
   requests: UnaryRequests;
   #inFlight = 0;
@@ -362,7 +363,8 @@ export class ClientConnection implements Session {
       if (host.draining) throw shuttingDown();
       this.#state = 'open';
       this.#helloId = request.id;
-      this.#keepsStreams = (hello.versionMinor ?? 0) >= MINOR_WITH_FAILOVER;
+      this.clientMinor = hello.versionMinor ?? 0;
+      this.#keepsStreams = this.clientMinor >= MINOR_WITH_FAILOVER;
       this.#underWay.isFromPlugin = hello.clientName === PLUGIN_CLIENT_NAME;
       this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
       this.answer({ id: request.id, hello: response });

@@ -66,6 +66,8 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** The service as this client may use it. */
   readonly service: Service;
   readonly host: SessionHost;
+  /** The minor version of the protocol that the client's hello has named. */
+  readonly clientMinor: number;
   /** When the last requests arrived, by the monotonic clock. */
   readonly readMs: number;
   /** Adds a range or a watch. Returns false if it has refused it. */

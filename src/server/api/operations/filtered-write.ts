@@ -37,12 +37,16 @@ import {
   problemWith,
   revision,
   string,
+  update,
   type Schema,
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 import { SELECTION } from './query-schemas.js';
 import { observedCalls } from '../observed-calls.js';
 import { auditedPrefix, QUERY_PROBLEMS } from './query.js';
+
+/** Only a client of this minor version of the protocol sends its updates in the member "patch". */
+const MINOR_WITH_UPDATES_IN_PATCH = 18;
 
 const DELETE_MEMBERS = {
   prefix: SELECTION.prefix,
@@ -59,6 +63,7 @@ const DELETE_MEMBERS = {
 const PATCH_MEMBERS = {
   ...DELETE_MEMBERS,
   patch: anyPatch,
+  update,
   ttl: {
     ...durationSchema,
     description: 'seconds until the keys expire, or 0 for never; by default each key keeps its expiry',
@@ -109,8 +114,12 @@ const STEP = object(
 );
 
 export const PATCH_MANY: Operation<'patchMany'> = filteredWrite('patch', {
-  ...object(PATCH_MEMBERS, ['prefix', 'filter', 'patch']),
-  examples: [{ ...EXAMPLE, patch: { status: 'late' } }],
+  ...object(PATCH_MEMBERS, ['prefix', 'filter']),
+  description: 'needs either `patch` or `update`',
+  examples: [
+    { ...EXAMPLE, patch: { status: 'late' } },
+    { ...EXAMPLE, update: { $inc: { reminders: 1 } } },
+  ],
 });
 
 export const DELETE_MANY: Operation<'deleteMany'> = filteredWrite('delete', {
@@ -128,9 +137,9 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         path: `/api/v1/query/${kind}`,
         right: 'keys',
         operationId: `${kind}Many`,
-        summary: `${kind === 'patch' ? 'Patch' : 'Delete'} the values that match a filter`,
+        summary: `${kind === 'patch' ? 'Patch or update' : 'Delete'} the values that match a filter`,
         description:
-          `Runs a ${kind} on the next page of keys that match a filter. Each key changes atomically, ` +
+          `Runs ${kind === 'patch' ? 'a patch or an update' : 'a delete'} on the next page of keys that match a filter. Each key changes atomically, ` +
           'but the request is not a transaction.',
         retryRemedy: 'pass the revision of a dry run as "ifUnchangedSince"',
         requestBody: jsonBody(body),
@@ -160,7 +169,13 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
       isForwarded: false,
       handle(session, { id, idempotencyKey, session: slot }, { json, onlySelects, keys }) {
         if (idempotencyKey) throw invalidRequest(`a ${kind} by a filter does not support an idempotency key`);
-        const request = parseFilteredWrite(kind, json ?? new Uint8Array(0), session.host.dataOrigin());
+        const patchMayBeUpdate = session.clientMinor === MINOR_WITH_UPDATES_IN_PATCH;
+        const request = parseFilteredWrite(
+          kind,
+          json ?? new Uint8Array(0),
+          session.host.dataOrigin(),
+          patchMayBeUpdate,
+        );
         const selected = selectedKeysOf(keys ?? [], request);
         const call = selected.length > 0 ? sessionCallOf(slot ?? {}) : null;
         const details = session.detailsOf(id);

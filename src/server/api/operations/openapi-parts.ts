@@ -12,15 +12,10 @@ export const revision: Schema = { $ref: '#/components/schemas/Revision' };
 
 export const mergePatch: Schema = { type: 'object', description: 'a merge patch (RFC 7396) of at most 10,000 members' };
 export const jsonPatch: Schema = { $ref: '#/components/schemas/JsonPatch' };
-export const anyPatch: Schema = {
-  oneOf: [
-    {
-      type: 'object',
-      description:
-        'an update with the operators of MongoDB, such as {"$inc":{"n":1}}, or else a merge patch (RFC 7396)',
-    },
-    jsonPatch,
-  ],
+export const anyPatch: Schema = { oneOf: [mergePatch, jsonPatch] };
+export const update: Schema = {
+  type: 'object',
+  description: 'an update with the operators of MongoDB, such as {"$inc":{"n":1}}',
 };
 export const UPSERT = 'the update creates the key if it is absent';
 /** A body of any content type. Without this schema, a generated client loses the type of the JSON alternative too. */

@@ -2,6 +2,7 @@ import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { mediaTypeOf } from '../../../base/media-type.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../base/times.js';
 import { validateJson } from '../../../encoding/codec/json-scan.js';
+import { JsonText } from '../../../encoding/json/json-text.js';
 import type { Expiry, Patch } from '../../../database/commands/command.js';
 import { needsReadAndWrite } from '../../../database/commands/command-spec.js';
 import { hashKey } from '../../../database/commands/key.js';
@@ -15,13 +16,11 @@ import { writeCondition } from '../http/request/conditions.js';
 import { isJsonContentType } from '../http/request/content-type.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
-import { UNTYPED_PATCH, untypedPatchFormat } from '../http/request/txn-json.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { answerWritten } from '../http/response/written-answer.js';
 import { throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
-  anyPatch,
   boolean,
   durationSchema,
   header,
@@ -34,6 +33,7 @@ import {
   parameter,
   problem,
   REUSED,
+  update,
   UPSERT,
   WRITE_PROBLEMS,
   written,
@@ -42,6 +42,8 @@ import type { Operation } from './operation.js';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';
+const PATCH_TYPES = `${MERGE_PATCH} or ${JSON_PATCH}`;
+const EMPTY_UPDATE = Buffer.from('{"$set":{}}');
 
 /** Changes a JSON value by a merge patch (RFC 7396), a JSON patch (RFC 6902) or an update. */
 export const PATCH: Operation<'patch'> = {
@@ -53,10 +55,10 @@ export const PATCH: Operation<'patch'> = {
       path: KEY_PATH,
       right: 'keys',
       operationId: 'patch',
-      summary: 'Patch a JSON value',
+      summary: 'Patch or update a JSON value',
       description:
-        'The Content-Type selects the kind of patch. With application/json, an array is a JSON patch, an object with ' +
-        'operators such as $inc is an update, and any other object is a merge patch. A merge patch creates the key if it is absent.',
+        'The Content-Type selects the kind of change. With application/json, the body is an update, and {} changes ' +
+        'only the expiry. A merge patch creates the key if it is absent.',
       parameters: [
         parameter(
           'ttl',
@@ -67,7 +69,7 @@ export const PATCH: Operation<'patch'> = {
             maximum: 1e9,
           },
         ),
-        parameter('upsert', UPSERT, boolean),
+        parameter('upsert', `${UPSERT}; a patch rejects this parameter`, boolean),
         IF_MATCH,
         IF_NONE_MATCH,
         IDEMPOTENCY_KEY,
@@ -79,7 +81,7 @@ export const PATCH: Operation<'patch'> = {
         content: {
           [MERGE_PATCH]: { schema: mergePatch },
           [JSON_PATCH]: { schema: jsonPatch },
-          'application/json': { schema: anyPatch },
+          'application/json': { schema: update },
         },
       },
       responses: {
@@ -87,7 +89,7 @@ export const PATCH: Operation<'patch'> = {
         404: problem(
           'key_not_found: a JSON patch, an update without upsert, or an empty patch with a ttl, requires an existing key',
         ),
-        415: problem('unsupported_media_type'),
+        415: problem('unsupported_media_type: a merge patch and a JSON patch need their own Content-Type'),
         422: problem(
           'patch_failed: the patch cannot be applied at `path`; schema_violation: ' +
             `the result does not fit its schema; ${REUSED}`,
@@ -114,15 +116,16 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     const early = key.hashed(partitionCount);
     exchange.partition = early.partition;
     exchange.details.key = early.bytes;
-    const typed = formatOf(headers.contentType);
-    const upsert = booleanParameter(query, 'upsert');
+    const format = formatOf(headers.contentType);
+    const upsert = query.get('upsert') === undefined ? {} : { upsert: booleanParameter(query, 'upsert') };
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     exchange.checkBeforeContinue(needsReadAndWrite, early);
-    readBody(exchange, limits.maxValueBytes, (patch) => {
-      const format = typed ?? formatOfBody(patch);
+    readBody(exchange, limits.maxValueBytes, (body) => {
+      const isTouch = expiry !== null && upsert.upsert === undefined;
+      const change = format === 'update' ? updateOf(body, isTouch) : { format, patch: body };
       const hashed = exchange.placed(early, partitionCount);
-      exchange.write({ kind: 'patch', key: hashed, format, patch, upsert, expiry, condition }, (outcome) =>
+      exchange.write({ kind: 'patch', key: hashed, ...change, ...upsert, expiry, condition }, (outcome) =>
         answerWritten(exchange, hashed, outcome),
       );
     });
@@ -131,21 +134,28 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
   }
 }
 
-/** Null for plain JSON, whose content decides. */
-function formatOf(contentType: string): Patch['format'] | null {
+function formatOf(contentType: string): Patch['format'] {
   const type = mediaTypeOf(contentType);
   if (type === MERGE_PATCH) return 'merge';
   if (type === JSON_PATCH) return 'json';
-  if (isJsonContentType(contentType)) return null;
-  const expected = `expected application/json, ${MERGE_PATCH} or ${JSON_PATCH}`;
+  if (isJsonContentType(contentType)) return 'update';
+  const expected = `expected application/json, ${PATCH_TYPES}`;
   throw new CairnError('unsupported_media_type', `Content-Type: ${expected}, found ${JSON.stringify(contentType)}`);
 }
 
-function formatOfBody(patch: Uint8Array): Patch['format'] {
-  validateJson(patch, 0, patch.length);
-  const format = untypedPatchFormat(patch);
-  if (format === null) throw invalidRequest(`the body: expected ${UNTYPED_PATCH}`);
-  return format;
+/** Plain JSON is an update. A list, or an object without operators, is a patch that lacks its type. */
+function updateOf(body: Uint8Array, isTouch: boolean): Pick<Patch, 'format' | 'patch'> {
+  validateJson(body, 0, body.length);
+  const text = new JsonText(body, 1);
+  const names = text.isObject(0) ? text.children(0) : null;
+  // Every cluster version can change an expiry with the empty merge patch, whereas an update needs version 21.
+  if (names?.length === 0)
+    return isTouch ? { format: 'merge', patch: body } : { format: 'update', patch: EMPTY_UPDATE };
+  if (text.isArray(0) || names?.every((name) => !text.string(name).startsWith('$'))) {
+    const problem = 'a body of plain JSON is an update, such as {"$set":{"age":31}}, but this body has no operators';
+    throw new CairnError('unsupported_media_type', `${problem}. For a patch, send the Content-Type ${PATCH_TYPES}`);
+  }
+  return { format: 'update', patch: body };
 }
 
 /** `?ttl=`. Null when it is missing: the key keeps its expiry. 0: the key never expires. */

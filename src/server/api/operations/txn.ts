@@ -28,6 +28,7 @@ import {
   revision,
   string,
   ttl,
+  update,
   UPSERT,
   WRITE_PROBLEMS,
   type Schema,
@@ -54,11 +55,11 @@ const txnOperations: Schema = {
       txnOperation('put', { value: {}, ttl }, ['ttl']),
       txnOperation('delete'),
       txnOperation('get'),
-      txnOperation(
-        'patch',
-        { patch: anyPatch, upsert: { ...boolean, description: UPSERT }, ttl: { ...ttl, minimum: 0 } },
-        ['upsert', 'ttl'],
-      ),
+      txnOperation('patch', { patch: anyPatch, ttl: { ...ttl, minimum: 0 } }, ['ttl']),
+      txnOperation('update', { update, upsert: { ...boolean, description: UPSERT }, ttl: { ...ttl, minimum: 0 } }, [
+        'upsert',
+        'ttl',
+      ]),
       object(
         {
           op: { const: 'append' },
@@ -185,7 +186,7 @@ export const TXN: Operation<'txn'> = {
         ),
         410: problem('history_gone: `unchangedSince` is older than the history; read the range again'),
         422: problem(
-          'patch_failed: a patch cannot be applied at `path`, a value to increment is not an integer, ' +
+          'patch_failed: a patch or an update cannot be applied at `path`, a value to increment is not an integer, ' +
             'or the key of an append exists; ' +
             `schema_violation: a value does not fit its schema; ${REUSED}`,
         ),

@@ -52,6 +52,27 @@ test('patch and del change the matching keys, keep digits and expiries, and repo
   assert.equal((await cairn.count({ prefix: 'a:' })).count, 2);
 });
 
+test('only an update by a filter executes operators, in the command and over HTTP', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('up:1', { n: 0 });
+  const selection = '--prefix up: --filter {} {$inc:{n:1}} --yes';
+  const { out, err } = await cli(`update ${selection}`);
+  assert.match(out, /^\{"changed":1,/);
+  const [, runId] = /--run-id (\S+)/.exec(err)!;
+  assert.equal((await cli(`update ${selection} --run-id ${runId}`)).code, 0);
+  assert.match((await cli(`patch ${selection}`)).err, /use update/);
+
+  const step = (members: object): Promise<string> =>
+    send('POST', 'query/patch', { prefix: 'up:', filter: {}, ...members });
+  const update = { $inc: { n: 1 } };
+  assert.match(await step({ update }), /^200 .*"changed":1/);
+  assert.match(await step({ patch: update }), /^400 .*use `update`/);
+  assert.match(await step({ update, patch: { n: 9 } }), /^400 .*found both/);
+  for (const other of [{ n: 9 }, { $dec: { n: 1 } }, [APPEND], {}])
+    assert.match(await step({ update: other }), /^400 /);
+  assert.deepEqual((await cairn.get('up:1'))!.value, { n: 2 });
+});
+
 test('an HTTP step with a failed key is an error that has the counts, and its dry run is not', async (t) => {
   await node.client(t).batch([
     { put: 'half:1', value: { n: 1 } },

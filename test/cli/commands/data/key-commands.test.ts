@@ -87,16 +87,29 @@ test('incr spells an array position as a query does', async (t) => {
   assert.equal((await cairn('get k -o raw')).out, '{"loc":[6,{"hours":{"9":1}}]}\n');
 });
 
-test('a merge patch of one key with a path or an inner operator is refused', async (t) => {
+test('a merge patch of one key with an operator is refused', async (t) => {
   const cairn = await nodeWith(t, { k: '{"a":{"b":0}}' });
-  for (const patch of ['{"a.b":1}', '{"n":{"$inc":1}}']) {
+  for (const patch of ['{"$inc":{"n":1}}', '{"n":{"$inc":1}}', '{"$inc":{"n":1}} --upsert']) {
     const { code, err } = await cairn(`patch k ${patch}`);
     assert.notEqual(code, 0);
-    assert.match(err, /use a JSON patch/);
+    assert.match(err, /use `?(cairn )?update/);
   }
   assert.equal((await cairn('get k -o raw')).out, '{"a":{"b":0}}\n');
   for (const patch of ['{"at":{"$date":1,"a.b":1}}', '[{"op":"add","path":"/$set","value":1}]'])
     assert.equal((await cairn(`patch k ${patch}`)).err, '');
+});
+
+test('update executes operators, takes nothing else, and creates a key only with --upsert', async (t) => {
+  const cairn = await nodeWith(t, {});
+  const update = 'update k {"$inc":{"n":1}}';
+  assert.equal((await cairn(update)).code, 3);
+  assert.match((await cairn(`${update} --upsert --ttl 1h`)).out, /^\{"key":"k","revision":\d+\}\n$/);
+  assert.equal((await cairn(`${update} --if-absent`)).code, 4);
+  assert.equal((await cairn(update)).code, 0);
+  for (const other of ['{"n":5}', '{"$dec":{"n":1}}', '[]', '{"":{"n":1}}'])
+    assert.notEqual((await cairn(`update k ${other}`)).code, 0, other);
+  assert.equal((await cairn('get k -o raw')).out, '{"n":2}\n');
+  assert.notEqual((await cairn('get k --ttl -o raw')).out, '0\n');
 });
 
 test('an update whose operator a shell has removed is refused, and other empty names are stored', async (t) => {

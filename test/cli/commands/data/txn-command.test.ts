@@ -76,6 +76,16 @@ test('txn -o raw prints a line for each operation, -o table a row', async (t) =>
   );
 });
 
+test('txn executes operators in an update, and not in a patch', async (t) => {
+  const cairn = await node(t);
+  const txnOf = (op: string, more = {}): string =>
+    JSON.stringify({ success: [{ op, key: 'a', [op]: { $inc: { n: 1 } }, ...more }] });
+  assert.match((await cairn(['txn', '-o', 'table'], txnOf('update', { upsert: true }))).out, /^update +a /m);
+  assert.match((await cairn(['txn'], txnOf('patch'))).err, /use update/);
+  assert.match((await cairn(['txn'], txnOf('patch', { upsert: false }))).err, /only an update takes upsert/);
+  assert.equal((await cairn(['get', 'a', '-o', 'raw'])).out, '{"n":1}\n');
+});
+
 test('a wrong transaction is named before anything is sent, and one that is refused by the node too', async (t) => {
   const cairn = await node(t);
   await cairn(['put', 'text', '"b"']);

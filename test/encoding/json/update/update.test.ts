@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { JsonText } from '../../../../src/encoding/json/json-text.js';
-import { patchFormatOf } from '../../../../src/encoding/json/update-syntax.js';
 import { MAX_UPDATE_PATHS } from '../../../../src/encoding/json/update/parse-update.js';
 import { MAX_PADDING, Update } from '../../../../src/encoding/json/update/update.js';
 
@@ -77,7 +76,7 @@ test('a malformed update is refused with the name of its mistake', () => {
   const many = Object.fromEntries(Array.from({ length: MAX_UPDATE_PATHS + 1 }, (_, i) => [`a${i}`, 1]));
   for (const [update, message] of [
     ['{"$mul":{"n":2}}', /found "\$mul"/],
-    ['{"$set":{"a":1},"b":2}', /mixed with the member "b"/],
+    ['{"$set":{"a":1},"b":2}', /only operators, found the member "b"/],
     ['{"$set":{"a":1},"$inc":{"a.b":1}}', /already changes this path/],
     ['{"$set":{"l.0":1,"$.l[0]":2}}', /already changes this path/],
     ['{"$set":{"l.$.a":1}}', /no positional operators/],
@@ -135,13 +134,4 @@ test('elements with the same strings and digits are not taken for equal', () => 
       '[[{"x":1,"y":2},true,{"x":2,"y":1},null]]',
     ],
   ]);
-});
-
-test('a patch without a format is an update if it has an operator, also a misspelt one', () => {
-  const formatOf = (json: string) => patchFormatOf(new JsonText(Buffer.from(json)), 0);
-  for (const json of ['{"$inc":{}}', '{"a":1,"$mul":{}}', '{"$addtoset":{"a":1}}', '{"$incr":{"a":1}}'])
-    assert.equal(formatOf(json), 'update', json);
-  for (const json of ['{"$defs":{"a":1}}', '{"$schema":"x"}', '{"$set":null}', '{}'])
-    assert.equal(formatOf(json), 'merge', json);
-  assert.equal(formatOf('[]'), 'json');
 });

@@ -145,7 +145,7 @@ test('a merge patch in another syntax is refused, alone and in a transaction, an
   assert.equal((await fixture.fetch('/api/v1/kv/a')).headers.get('etag'), `"${revision}"`);
 });
 
-test('plain JSON is read as in a transaction, and only an upsert lets an update create its key', async (t) => {
+test('plain JSON is an update, and only an upsert lets it create its key', async (t) => {
   const fixture = await startFixture(t);
   const send = (query: string, body: string, headers = {}) =>
     fixture.fetch(`/api/v1/kv/a${query}`, {
@@ -158,17 +158,70 @@ test('plain JSON is read as in a transaction, and only an upsert lets an update 
   const update = '{"$inc":{"n":1}}';
   assert.equal(await codeOf(send('', update)), 'key_not_found');
   assert.deepEqual(await valueOf(send('?upsert=true&ttl=1h', update)), { n: 1 });
-  assert.deepEqual(await valueOf(send('', ' {"m":1}')), { n: 1, m: 1 });
-  assert.deepEqual(await valueOf(send('', '[{"op":"remove","path":"/m"}]')), { n: 1 });
   assert.deepEqual(await valueOf(send('', update, { 'Content-Type': 'application/json' })), { n: 2 });
   assert.equal(await codeOf(send('', update, { 'If-Match': '"1"' })), 'precondition_failed');
-  assert.equal(await codeOf(send('?upsert=true', '{"m":1}')), 'invalid_request');
+  assert.equal(await codeOf(send('?upsert=true', '{"$set":{},"m":1}')), 'invalid_request');
+  assert.equal(await codeOf(send('', '{"$dec":{"n":1}}')), 'invalid_request');
   assert.equal(await codeOf(send('', '7')), 'invalid_request');
   assert.equal(await codeOf(send('', '{"$inc":')), 'invalid_json');
   const { detail } = await problemOf(await patch(fixture, 'merge', update));
-  assert.match(String(detail), /needs the type application\/json/);
+  assert.match(String(detail), /use `update`.*application\/json/);
   assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\{"n":2\}.*"expiresAt"/);
-  const body = `{"success":[{"op":"patch","key":"a","patch":${update},"ttl":0}]}`;
+  const body = `{"success":[{"op":"update","key":"a","update":${update},"ttl":0}]}`;
   await fixture.fetch('/api/v1/kv/txn', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body });
   assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\{"n":3\},"revision":\d+\}/);
+});
+
+const PLAIN = { 'Content-Type': 'application/json' };
+
+test('a patch as plain JSON is refused with the two types of patches', async (t) => {
+  const fixture = await startFixture(t);
+  const revision = await putText(fixture, '{"n":1}');
+  const operation = '{"op":"replace","path":"/n","value":2}';
+  for (const body of [' {"n":2}', '{"value":{"n":2},"ttl":60}', operation, `[${operation}]`, '[]']) {
+    const { status, detail } = await problemOf(await patch(fixture, 'merge', body, { headers: PLAIN }));
+    assert.equal(status, 415, body);
+    assert.ok(String(detail).includes(`${TYPES.merge} or ${TYPES.json}`), body);
+  }
+  assert.equal((await fixture.fetch('/api/v1/kv/a')).headers.get('etag'), `"${revision}"`);
+});
+
+test('{} as plain JSON changes only the expiry, and creates a key only with upsert', async (t) => {
+  const fixture = await startFixture(t);
+  const statusOf = async (key: string) => (await patch(fixture, 'merge', '{ }', { key, headers: PLAIN })).status;
+  await putText(fixture, '[1, 2.0]');
+  for (const query of ['', '?ttl=90', '?ttl=90&upsert=false']) {
+    assert.deepEqual([await statusOf(`a${query}`), await statusOf(`none${query}`)], [200, 404], query);
+  }
+  assert.match(await (await fixture.fetch('/api/v1/kv/a')).text(), /"value":\[1, 2\.0\].*"expiresAt"/);
+  assert.equal(await statusOf('none?ttl=90&upsert=true'), 200);
+});
+
+test('a patch refuses upsert, even if it is false, and If-Match keeps it from creating its key', async (t) => {
+  const fixture = await startFixture(t);
+  for (const upsert of [false, true]) {
+    const body = JSON.stringify({ success: [{ op: 'patch', key: 'a', patch: { n: 1 }, upsert }] });
+    const alone = await patch(fixture, 'merge', '{"n":1}', { key: `a?upsert=${upsert}` });
+    const inTxn = await fixture.fetch('/api/v1/kv/txn', { method: 'POST', headers: PLAIN, body });
+    for (const response of [alone, inTxn])
+      assert.match(String((await problemOf(response))['detail']), /only an update takes upsert/);
+  }
+  assert.equal((await patch(fixture, 'merge', '{"n":1}', { headers: { 'If-Match': '*' } })).status, 412);
+  assert.equal((await fixture.fetch('/api/v1/kv/a')).status, 404);
+});
+
+test('in a transaction, a patch takes no operators, and an update takes nothing else', async (t) => {
+  const fixture = await startFixture(t);
+  const revision = await putText(fixture, '{"n":1}');
+  for (const [op, change, message] of [
+    ['patch', { $inc: { n: 1 } }, /use `update`/],
+    ['update', { n: 2 }, /only operators/],
+    ['update', { $dec: { n: 1 } }, /expected one of/],
+    ['update', [{ op: 'remove', path: '/n' }], /expected operators/],
+  ] as const) {
+    const body = JSON.stringify({ success: [{ op, key: 'a', [op]: change }] });
+    const response = await fixture.fetch('/api/v1/kv/txn', { method: 'POST', headers: PLAIN, body });
+    assert.match(String((await problemOf(response))['detail']), message);
+  }
+  assert.equal((await fixture.fetch('/api/v1/kv/a')).headers.get('etag'), `"${revision}"`);
 });

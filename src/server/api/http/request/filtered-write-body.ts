@@ -4,11 +4,11 @@ import type { FilteredWrite, RunPosition } from '../../../../database/service/fi
 import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.js';
 import type { FilterNode } from '../../../../encoding/json/filter/filter.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
-import { parsePatch } from '../../../../encoding/json/parse-patch.js';
+import { parsePatch, type PatchFormat } from '../../../../encoding/json/parse-patch.js';
 import { pointerTo } from '../../../../encoding/json/pointer.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.js';
-import { findUpdateSyntax, patchFormatOf, PATH_REMEDY } from '../../../../encoding/json/update-syntax.js';
+import { findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
 import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { ALL_KEYS } from '../../../../base/key-ranges.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
@@ -24,14 +24,23 @@ export const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
 const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'update', 'ttl', 'runId'];
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
+const PATCH_FORMS = 'an object (a merge patch) or an array (a JSON patch)';
+const PATH_REMEDY =
+  'Write {"address":{"city":"Rome"}} for a member of an object, or use an update. For a name with a dot, use a JSON patch';
 
-export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = ''): FilteredWriteRequest {
+/** `patchMayBeUpdate` is for a client that sends its updates in the member "patch". */
+export function parseFilteredWrite(
+  kind: ChangeKind,
+  body: Uint8Array,
+  origin = '',
+  patchMayBeUpdate = false,
+): FilteredWriteRequest {
   const members = readRequest(body).object(kind === 'patch' ? PATCH_MEMBERS : DELETE_MEMBERS);
   const filter = members.required('filter', kind === 'patch' ? 'Give {} to patch all JSON values' : DELETE_ALL);
   const query = queryOf(members);
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
-  const change = kind === 'patch' ? patchChangeOf(members) : { kind };
+  const change = kind === 'patch' ? patchChangeOf(members, patchMayBeUpdate) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
   const runId = parseRunId(members.get('runId'), { change, origin });
@@ -87,31 +96,33 @@ function isUnconditional(filter: FilterNode): boolean {
 }
 
 /** An invalid patch is rejected here, instead of failing for each key. */
-function patchChangeOf(members: RequestObject): FilteredWrite['change'] {
-  const expected = 'an object (a merge patch or an update) or an array (a JSON patch)';
+function patchChangeOf(members: RequestObject, patchMayBeUpdate: boolean): FilteredWrite['change'] {
   const update = members.get('update');
-  const member = update ?? members.required('patch', `Give ${expected}`);
   if (update && members.get('patch')) throw update.refusal('expected either "patch" or "update", found both');
-  const format = update ? 'update' : patchFormatOf(member.text, member.value);
-  if (format === 'merge' && !member.isObject) throw member.wrong(expected);
-  if (format === 'merge') rejectUpdateSyntax(member);
+  const member = update ?? members.required('patch', `Give ${PATCH_FORMS}, or give operators as "update"`);
+  const format = update ? 'update' : patchFormat(member, patchMayBeUpdate);
   const patch = Buffer.from(sourceOf(member), 'utf8');
   const { isEmpty } = parsePatch(format, patch);
   const ttl = members.get('ttl');
-  if (isEmpty && ttl === undefined) throw member.wrong('a patch that changes something, or a "ttl"');
+  if (isEmpty && ttl === undefined)
+    throw member.wrong(`${update ? 'an update' : 'a patch'} that changes something, or a "ttl"`);
   const expiry = ttl === undefined ? null : { ttlSeconds: ttlSecondsOf(sourceOf(ttl)), expiresAtMs: 0 };
   return { kind: 'patch', format, patch, expiry };
 }
 
-/** The matching values differ, so a dotted name is rejected even if it is no path into any of them. */
-function rejectUpdateSyntax({ text, value, where }: Member): void {
+function patchFormat(member: Member, mayBeUpdate: boolean): PatchFormat {
+  const { text, value, where } = member;
+  if (text.isArray(value)) return 'json';
+  if (!member.isObject) throw member.wrong(PATCH_FORMS);
+  const mistake = findUpdateSyntax(text, value);
+  if (mistake !== null) {
+    if (mayBeUpdate) return 'update';
+    throw invalidQuery(where + mistake.where, `expected a merge patch, found ${mistake.found}. ${mistake.remedy}`);
+  }
+  // The filter beside the patch takes a dotted name as a path. A merge patch would add that name to every value.
   const dotted = Array.from(text.children(value), (name) => text.string(name)).find((name) => name.includes('.'));
-  const mistake =
-    dotted === undefined
-      ? findUpdateSyntax(text, value)
-      : { where: pointerTo([dotted]), found: 'a dotted path', remedy: PATH_REMEDY };
-  if (mistake === null) return;
-  throw invalidQuery(where + mistake.where, `expected a merge patch, found ${mistake.found}. ${mistake.remedy}`);
+  if (dotted === undefined) return 'merge';
+  throw invalidQuery(where + pointerTo([dotted]), `expected a merge patch, found a dotted path. ${PATH_REMEDY}`);
 }
 
 /** 0 removes the expiry. */

@@ -1,20 +1,20 @@
-import { BACKSLASH } from '../../../../encoding/codec/json-scan.js';
+import { BACKSLASH, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/codec/json-scan.js';
 import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.js';
 import type { Revision } from '../../../../base/times.js';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { JsonText } from '../../../../encoding/json/json-text.js';
-import { patchFormatOf, type PatchFormat } from '../../../../encoding/json/update-syntax.js';
 import {
   NEVER,
   type Compare,
   type CompareOperator,
   type Expiry,
+  type Patch,
   type Put,
   type Txn,
   type TxnOperation,
 } from '../../../../database/commands/command.js';
 import { inList } from '../../../../database/commands/evaluate-txn.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
+import { upsertProblem } from '../../../../database/commands/patch.js';
 import { rangeCompareOf } from '../../../../database/commands/range-compare.js';
 import { lengthProblem } from '../../../../database/commands/txn.js';
 import { prefixed, throwIf } from '../../problem.js';
@@ -163,19 +163,17 @@ function operationOf(members: Members): TxnOperation {
     case 'patch':
     case 'update': {
       members.check(op === 'patch' ? 'a patch' : 'an update', ['op', 'key', op], ['upsert', 'ttl']);
-      const patch = members.json(op);
-      const format = op === 'update' ? op : untypedPatchFormat(patch);
-      if (format === null) throw members.wrong('patch', UNTYPED_PATCH);
-      const upsert = members.has('upsert') && members.flag('upsert');
-      return {
+      const patch = {
         kind: 'patch',
         key: members.key(),
-        format,
-        patch,
-        upsert,
+        format: op === 'update' ? op : patchFormat(members),
+        patch: members.json(op),
+        ...(members.has('upsert') && { upsert: members.flag('upsert') }),
         expiry: members.has('ttl') ? renewalOf(members) : null,
         condition: null,
-      };
+      } as const;
+      throwIf(upsertProblem(patch));
+      return patch;
     }
     case 'increment': {
       members.check('an increment', ['op', 'key'], ['path', 'by', 'createParents', 'ttl']);
@@ -215,12 +213,11 @@ function putOfMembers(members: Members, key: Key): Put & { readonly condition: n
   return { kind: 'put', key, value: members.json('value'), contentType: '', expiry, condition: null };
 }
 
-export const UNTYPED_PATCH = 'an object (merge patch or update) or an array (JSON patch)';
-
-/** The format of valid JSON that came without a media type of patches. Null if it is neither an object nor an array. */
-export function untypedPatchFormat(patch: Uint8Array): PatchFormat | null {
-  const text = new JsonText(patch, 1);
-  return text.isObject(0) || text.isArray(0) ? patchFormatOf(text, 0) : null;
+function patchFormat(members: Members): Patch['format'] {
+  const [first] = members.json('patch');
+  if (first === OPEN_BRACE) return 'merge';
+  if (first === OPEN_BRACKET) return 'json';
+  throw members.wrong('patch', 'an object (merge patch) or an array (JSON patch)');
 }
 
 function expiryOf(ttlSeconds: number): Expiry {
