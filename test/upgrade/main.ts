@@ -11,6 +11,7 @@ import { checkBackup, checkData, checkState } from './check-data.js';
 import { checkFixture, fixturesOf } from './fixtures.js';
 import { forgetNode } from './forgotten-node.js';
 import { mirrorAcrossBuilds, replaceStandby } from './mirrors.js';
+import { continueUpdateAcrossUpgrade, updateDuringUpgrade } from './named-updates.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
@@ -81,6 +82,10 @@ describe('releases', { concurrency: 4 }, () => {
     test(`the stored patterns and bounds of ${old.name} keep their meaning`, (t) => keepStoredPatterns(t, old));
     test(`updates and appends wait until no node of ${old.name} can return`, (t) => waitForUpdates(t, old));
     test(`pages sorted by long strings are complete beside ${old.name}`, (t) => pageByLongStrings(t, old));
+  }
+  for (const old of built.filter(({ name }) => name === '0.12.0')) {
+    test(`the updates of a client of ${old.name} work during an upgrade`, (t) => updateDuringUpgrade(t, old));
+    test(`an update with a run id of ${old.name} changes each key once`, (t) => continueUpdateAcrossUpgrade(t, old));
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
     for (const name of fixturesOf(release)) {

@@ -13,9 +13,9 @@ const IS_MEMBER = { key: ROOM, filter: { members: 'ann' } };
 const REMEDY = /cairn cluster upgrade/;
 
 const CALLS: readonly ((client: CairnClient) => Promise<unknown>)[] = [
-  (client) => client.patch(ROOM, UPDATE),
-  (client) => client.txn({ success: [{ patch: ROOM, changes: UPDATE }, { delete: 'elsewhere' }] }),
-  (client) => client.patchMany({ prefix: 'room:', filter: { members: 'ann' }, patch: UPDATE }),
+  (client) => client.update(ROOM, UPDATE),
+  (client) => client.txn({ success: [{ update: ROOM, changes: UPDATE }, { delete: 'elsewhere' }] }),
+  (client) => client.updateMany({ prefix: 'room:', filter: { members: 'ann' }, update: UPDATE }),
   (client) => client.append(PREFIX, 'Hi', { counter: COUNTER }),
   (client) => client.txn({ compare: [IS_MEMBER], success: [{ increment: ROOM, path: '/joins' }] }),
 ];
