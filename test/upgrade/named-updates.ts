@@ -6,6 +6,7 @@ import type { CairnClient } from '../../src/client/index.js';
 import { TODAY, type Build } from './builds.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
+const NAMES = ['n1', 'n2', 'n3'];
 /** So many keys have leaders on every node. */
 const KEYS = Array.from({ length: 24 }, (_, i) => `counter:${i}`);
 const ALL = { prefix: 'counter:', filter: {} };
@@ -27,9 +28,8 @@ function waysOfRelease(client: CairnClient): Way[] {
   ];
 }
 
-/** All these requests go to n1, which is upgraded first. */
-function waysOverHttp(nodes: Nodes): Way[] {
-  const ask = (method: string, path: string, body: object): Promise<unknown> => nodes.ask('http', method, path, { body });
+function waysOverHttp(nodes: Nodes, node: string): Way[] {
+  const ask = (method: string, path: string, body: object): Promise<unknown> => nodes.ask('http', method, path, { body, node });
   return [
     () => forEachKey((key) => ask('PATCH', `/kv/${key}`, UPDATE)),
     () => ask('POST', '/query/patch', { ...ALL, update: UPDATE }),
@@ -38,8 +38,8 @@ function waysOverHttp(nodes: Nodes): Way[] {
 }
 
 export async function updateDuringUpgrade(t: TestContext, old: Build): Promise<void> {
-  const nodes = await nodesOf(t, ['n1', 'n2', 'n3']);
-  await nodes.start(old, nodes.names);
+  const nodes = await nodesOf(t, NAMES);
+  await nodes.start(old, NAMES);
   await nodes.client(old).batch(KEYS.map((key) => ({ put: key, value: { n: 0 } })));
   let n = 0;
   const check = async (ways: readonly Way[]): Promise<void> => {
@@ -50,10 +50,10 @@ export async function updateDuringUpgrade(t: TestContext, old: Build): Promise<v
     }
   };
 
-  for (const name of nodes.names) {
+  for (const name of NAMES) {
     await nodes.stop('SIGTERM', [name]);
     await nodes.start(TODAY, [name]);
-    await check([...waysOfRelease(nodes.client(old, '', [nodes.endpointOf(name)])), ...waysOverHttp(nodes)]);
+    await check([...waysOfRelease(nodes.client(old, '', [nodes.endpointOf(name)])), ...waysOverHttp(nodes, name)]);
   }
   const { code, err } = await nodes.cairn(TODAY, ['cluster', 'upgrade', '--yes']);
   assert.equal(code, 0, err);
