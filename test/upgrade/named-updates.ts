@@ -29,7 +29,8 @@ function waysOfRelease(client: CairnClient): Way[] {
 }
 
 function waysOverHttp(nodes: Nodes, node: string): Way[] {
-  const ask = (method: string, path: string, body: object): Promise<unknown> => nodes.ask('http', method, path, { body, node });
+  const ask = (method: string, path: string, body: object): Promise<unknown> =>
+    nodes.ask('http', method, path, { body, node });
   return [
     () => forEachKey((key) => ask('PATCH', `/kv/${key}`, UPDATE)),
     () => ask('POST', '/query/patch', { ...ALL, update: UPDATE }),
