@@ -26,10 +26,13 @@ function edit(path, pattern, replacement) {
   writeFileSync(path, after);
 }
 
-function compile(name, script, more) {
+async function compile(name, script, more) {
   // A separate root keeps these messages apart from other protobufjs messages of an application.
   const options = ['--target', 'static-module', ...flags, '--root', `cairn-${name}`, ...leftOut, ...more];
-  return run(pbjs, [...options, '--out', script, join(proto, `${name}.proto`)]);
+  await run(pbjs, [...options, '--out', script, join(proto, `${name}.proto`)]);
+  // protobufjs writes half of a surrogate pair as invalid UTF-8, and the receiver then rejects the whole frame.
+  // V8 returns a string of Latin-1 characters from toWellFormed without reading it.
+  edit(script, /\.string\((message\.[^)]+)\)/g, '.string($1.toWellFormed())');
 }
 
 /** CommonJS, which etcd-protocol.ts can load on demand. There an `int64` is a number, and a `uint64` is a bigint. */

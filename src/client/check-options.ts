@@ -89,6 +89,12 @@ function seconds(from: number, to: number): Rule {
 
 const FLAG: Rule = { expected: 'true or false', isType: isFlag, isUsable: any };
 const TEXT: Rule = { expected: 'a string', isType: isText, isUsable: any };
+/** The protocol would replace half of a surrogate pair, so that the path names another member. */
+const PATH: Rule = {
+  expected: 'a path in well-formed Unicode',
+  isType: isText,
+  isUsable: (path: string) => path.isWellFormed(),
+};
 /** The limit of timers in Node.js, 24 days. */
 export const MAX_DELAY_MS = 2 ** 31 - 1;
 const MILLISECONDS: Rule = numberRule(
@@ -160,7 +166,7 @@ const PATCH_TTL: Rule = numberRule(
   (value) => value === 0 || EXPIRY.ttlSeconds.isUsable(value as never),
 );
 const INCREMENT: Rules<TransactionIncrementOptions> = {
-  path: TEXT,
+  path: PATH,
   by: wholeNumber(-Number.MAX_SAFE_INTEGER),
   ttlSeconds: EXPIRY.ttlSeconds,
 };
@@ -371,7 +377,7 @@ export const COMPARES = {
   revision: { key: GIVEN, revision: IF_REVISION, op: OPERATOR },
   exists: { key: GIVEN, exists: { ...FLAG, isRefusedUndefined: true } },
   filter: { key: GIVEN, filter: { ...FILTER, isRefusedUndefined: true } },
-  value: { key: GIVEN, value: GIVEN, path: TEXT, op: OPERATOR },
+  value: { key: GIVEN, value: GIVEN, path: PATH, op: OPERATOR },
   range: {
     ...KEYS,
     unchangedSince: {

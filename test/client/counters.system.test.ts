@@ -160,3 +160,17 @@ test('an update that cannot be applied fails the transaction in the same way, wi
   }
   assert.equal(await cairn.get('never'), null);
 });
+
+test('a path with half of a surrogate pair is refused, so that it names no other member', async (t) => {
+  const cairn = node.client(t);
+  const path = '/party\ud83d';
+  await assert.rejects(async () => cairn.increment('half', { path }), /well-formed Unicode/);
+  await assert.rejects(async () => cairn.txn({ compare: [{ key: 'half', path, value: 1 }] }), /well-formed Unicode/);
+  const response = await fetch(`http://127.0.0.1:${node.running.httpPort}/api/v1/kv/txn`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ success: [{ op: 'increment', key: 'half', path, createParents: true }] }),
+  });
+  assert.match(await response.text(), /half of a surrogate pair/);
+  assert.equal(await cairn.get('half'), null);
+});

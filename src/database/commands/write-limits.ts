@@ -62,6 +62,9 @@ export function tooManyKeys(found: number | 'more', maxKeys = MAX_BATCH_KEYS): C
 }
 
 export function pathProblem(path: string): CairnError | null {
+  // On its way to the leader, such a path would become that of another member.
+  if (!path.isWellFormed())
+    return new CairnError('invalid_request', 'a path must be Unicode text, but has half of a surrogate pair');
   try {
     parsePointer(path);
     return null;
