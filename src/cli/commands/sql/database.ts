@@ -62,6 +62,8 @@ function makeFolder(): string {
 export async function confine({ connection, folder }: Database): Promise<void> {
   await connection.run(
     [
+      // json-order.ts reads this log, which is in memory and cannot be turned on after the lock.
+      "CALL enable_logging('QueryLog')",
       `SET allowed_directories = [${sqlString(folder + path.sep)}]`,
       `SET allowed_configs = [${OPEN_SETTINGS.map(sqlString).join(', ')}]`,
       'SET enable_external_access = false',

@@ -4,12 +4,19 @@ import { UsageError } from '../../exit-code.js';
 import type { Connection } from './duckdb.js';
 import { finiteJson, sqlString } from './sql-text.js';
 
+interface PlanType {
+  readonly id: string;
+  readonly type_info?: { readonly alias?: string; readonly child_type?: PlanType };
+}
+
 /** The parts of DuckDB's plans that tell what is ordered. Versions 1 and 2 name and nest them differently. */
 interface PlanNode {
   readonly type?: unknown;
+  /** The operator of a join's condition. */
+  readonly comparison?: unknown;
   readonly name?: unknown;
   readonly qname?: { readonly path?: readonly string[] };
-  readonly return_type?: { readonly id: string; readonly type_info?: { readonly alias?: string } };
+  readonly return_type?: PlanType;
   readonly null_order?: string;
   readonly expression?: PlanNode;
   readonly child?: PlanNode;
@@ -19,27 +26,55 @@ interface PlanNode {
 }
 
 const COMPARISON = /^COMPARE_(?:LESS|GREATER|BETWEEN)/;
-const ORDERS_FIRST_ARGUMENT = /^(?:min|max|least|greatest|median|quantile(?:_disc)?)$/;
+const ORDERS_FIRST_ARGUMENT =
+  /^(?:min|max|least|greatest|median|quantile(?:_disc)?|(?:list|array)_(?:reverse_)?sort|\w*grade_up)$/;
 const ORDERS_SECOND_ARGUMENT = /^(?:arg_?(?:min|max)\w*|(?:min|max)_by)$/;
+
+/** DuckDB serializes no plan of a PREPARE or an EXECUTE, but that of the prepared statement itself. */
+const PREPARE = /^(?:\s|--.*\n)*PREPARE\s+\S+\s+AS\b/i;
 
 /** A statement that cannot be planned passes, and reports its own error when it runs. */
 export async function refuseJsonOrder(connection: Connection, statement: string): Promise<void> {
-  const result = await connection.run(`SELECT json_serialize_plan(${sqlString(statement)})`);
-  if (!ordersJson(JSON.parse(finiteJson((await result.getRowsJson())[0]![0] as string)))) return;
+  let plan = await planOf(connection, statement.replace(PREPARE, ''));
+  if (plan.error && /pivot/i.test(statement))
+    plan = await planOf(connection, await withPivotColumns(connection, statement));
+  if (!ordersJson(plan)) return;
   throw new UsageError(
     'the statement orders values of the SQL type JSON, which would compare numbers as text. A member has that type ' +
       "if its type varies. Write TRY_CAST(value.total AS DOUBLE) for numbers, or (value->>'status') for text",
   );
 }
 
+async function planOf(connection: Connection, statement: string): Promise<{ readonly error: boolean }> {
+  const result = await connection.run(`SELECT json_serialize_plan(${sqlString(statement)})`);
+  return JSON.parse(finiteJson((await result.getRowsJson())[0]![0] as string)) as { error: boolean };
+}
+
+/**
+ * A PIVOT without IN has no plan until its columns are known. For an EXPLAIN, DuckDB finds these columns, and logs a
+ * statement that names them. Returns that statement, or the given one if it fails.
+ */
+async function withPivotColumns(connection: Connection, statement: string): Promise<string> {
+  await connection.run('CALL truncate_duckdb_logs()');
+  await connection.run(`EXPLAIN ${statement}`).catch(() => {});
+  const logged = await connection.run("SELECT message[9:] FROM duckdb_logs WHERE message LIKE 'EXPLAIN %'");
+  return ((await logged.getRowsJson())[0]?.[0] as string | undefined) ?? statement;
+}
+
 function ordersJson(plan: unknown): boolean {
   if (typeof plan !== 'object' || plan === null) return false;
-  return orderedBy(plan)?.return_type?.type_info?.alias === 'JSON' || Object.values(plan).some(ordersJson);
+  return isJson(orderedBy(plan)?.return_type) || Object.values(plan).some(ordersJson);
+}
+
+/** Lists are ordered by their elements. */
+function isJson(type: PlanType | undefined): boolean {
+  return type !== undefined && (type.type_info?.alias === 'JSON' || isJson(type.type_info?.child_type));
 }
 
 /** The expression whose values the node puts in order, if any. */
 function orderedBy({
   type,
+  comparison,
   name,
   qname,
   null_order,
@@ -49,7 +84,7 @@ function orderedBy({
   children,
 }: PlanNode): PlanNode | undefined {
   if (null_order !== undefined) return expression;
-  if (COMPARISON.test(String(type))) return left ?? input ?? children?.[0];
+  if (COMPARISON.test(String(comparison ?? type))) return left ?? input ?? children?.[0];
   const called = String(qname?.path?.at(-1) ?? name);
   if (ORDERS_FIRST_ARGUMENT.test(called)) return children?.[0];
   if (!ORDERS_SECOND_ARGUMENT.test(called)) return undefined;

@@ -124,6 +124,12 @@ test('a statement that would order mixed types as text is refused', async (t) =>
     "SELECT key FROM a WHERE value.n BETWEEN '1' AND '50'",
     'CREATE TABLE top AS SELECT value.n FROM a ORDER BY 1 LIMIT 1; FROM top',
     'CREATE VIEW v AS SELECT value.* FROM a; SELECT min(n) FROM v',
+    'PIVOT (SELECT key, value.n FROM a) ON key USING max(n)',
+    'CREATE TABLE wide AS PIVOT (SELECT key, value.n FROM a) ON key USING count(*), min(n); FROM wide',
+    'SELECT a1 FROM (PIVOT (SELECT key, value.n FROM a) ON key USING first(n)) ORDER BY a1',
+    'PREPARE top AS SELECT max(value.n) FROM a; EXECUTE top',
+    'SELECT x.key FROM a x JOIN a y ON x.value.n > y.value.n',
+    'SELECT list_sort(list(value.n)) FROM a',
   ]) {
     const { code, err } = await sql('a', statement);
     assert.equal(code, 2, statement);
@@ -133,6 +139,8 @@ test('a statement that would order mixed types as text is refused', async (t) =>
   for (const [statement, out] of [
     ['SELECT max(TRY_CAST(value.n AS INT)) AS n FROM a', '{"n":100}\n'],
     ['SELECT arg_min(value.n, key) AS n FROM a', '{"n":9}\n'],
+    ['PIVOT (SELECT key[1] AS k, value.n FROM a) ON k USING max(TRY_CAST(n AS INT))', '{"a":100}\n'],
+    ['PIVOT (SELECT key, value.n FROM a) ON key USING first(n)', '{"a1":9,"a2":100,"a3":""}\n'],
     ['SELECT count(DISTINCT value.n) AS n, max(value.none) AS none FROM a', '{"n":3,"none":null}\n'],
     [
       "SELECT value.n FROM a WHERE 'inf'::DOUBLE > 1e999 OR value.none IS NULL ORDER BY value.none, key LIMIT 1",
