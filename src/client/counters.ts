@@ -1,4 +1,5 @@
-import { pointerTo } from '../encoding/json/pointer.js';
+import { errorOrThrow } from '../base/errors.js';
+import { parsePath, type Path } from '../encoding/json/filter/path.js';
 import type { Calls } from './calls.js';
 import { checkMembers, CALL_OPTIONS } from './check-options.js';
 import { invalid, withNameOf } from './errors.js';
@@ -8,9 +9,6 @@ import { jsonBytes } from './json-value.js';
 import type { AppendOptions, IncrementOptions, Key, TxnRequest } from './options.js';
 import type { Appended } from './results.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
-
-/** Excludes `$.scores[0]` and `scores[0]`, which would silently become the names of new members. */
-const DOTTED_PATH = /^(?!\$\.)[^.[\]]+(?:\.[^.[\]]+)*$/;
 
 export async function increment(calls: Calls, key: Key, options: IncrementOptions): Promise<number> {
   const keyBytes = bytesOf(key, 'key');
@@ -46,8 +44,17 @@ export function incrementRequest(key: Uint8Array, pointer: string, by: number, t
 
 /** The JSON pointer for the option `path`. */
 export function counterPointer(path = ''): string {
-  if (path === '' || path.startsWith('/')) return path;
-  if (DOTTED_PATH.test(path)) return pointerTo(path.split('.'));
-  const expected = 'a path such as "stats.views", or a JSON pointer such as "/scores/0"';
+  const { steps, canonical } = counterPath(path);
+  if (steps.every((step) => typeof step === 'string')) return canonical;
+  // In a pointer, the position of a missing array would silently become the name of a new member.
+  const expected = 'a path such as "stats.views" or "scores.0"';
   throw invalid('invalid_request', `options.path: expected ${expected}, found ${found(path)}`);
+}
+
+function counterPath(text: string): Path {
+  try {
+    return parsePath(text, '');
+  } catch (error) {
+    throw invalid('invalid_request', `options.path: ${errorOrThrow(error).message}`);
+  }
 }

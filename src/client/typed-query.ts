@@ -114,10 +114,7 @@ interface FilterAndSortOf<T> extends Omit<QueryOptions, 'filter' | 'sort' | 'fie
 }
 
 /** The compiler narrows a union on assignment, so `query` can tell whether an annotated variable has `fields`. */
-type FieldsOf<T> = { readonly fields?: never } | { readonly fields: readonly FieldOf<T>[] };
-
-/** A projection cannot select an array position, so a JSONPath is accepted only if it quotes a name. */
-type FieldOf<T> = MembersOf<ElementOf<T>>[0] | `/${string}` | `$${string}["${string}` | '';
+type FieldsOf<T> = { readonly fields?: never } | { readonly fields: readonly PathOf<T>[] };
 
 /** A value of type `T` from a read with `fields`. Any member may be missing, at any depth. */
 export type Projected<T> = unknown extends T

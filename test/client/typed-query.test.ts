@@ -60,15 +60,18 @@ export const invalid: FilterOf<Order>[] = [
   { 'stock.tea': 'many' },
 ];
 
-const query: QueryOf<Order> = { prefix: '', sort: ['-total', 'address.city'], fields: ['items.sku'], limit: 1 };
+const query: QueryOf<Order> = {
+  prefix: '',
+  sort: ['-total', 'address.city'],
+  fields: ['items.sku', '$.tags[0]'],
+  limit: 1,
+};
 
 export const invalidQueries: QueryOf<Order>[] = [
   // @ts-expect-error The path to sort by is misspelled.
   { prefix: '', sort: ['-totl'] },
   // @ts-expect-error The field is misspelled.
   { prefix: '', fields: ['adress'] },
-  // @ts-expect-error A field has no array position.
-  { prefix: '', fields: ['$.tags[0]'] },
 ];
 
 const counter: FilterOf<number> = { '': { $gt: 1 } };

@@ -61,7 +61,7 @@ const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
     [{ a: [1] }, { $push: { a: { $each: [2], $position: 0 } } }, { a: [2, 1] }, REFUSED],
     [{ a: [2] }, { $push: { a: { $each: [1], $sort: 1 } } }, { a: [1, 2] }, REFUSED],
   ],
-  '`tags[0]` beside an array `tags`, `$slice` without `$each`': [
+  '`tags[0]`, `$slice` without `$each`': [
     [{ a: [1] }, { $set: { 'a[0]': 2 } }, { a: [1], 'a[0]': 2 }, REFUSED],
     [{ a: [] }, { $push: { a: { $slice: 1 } } }, { a: [{ $slice: 1 }] }, REFUSED],
   ],

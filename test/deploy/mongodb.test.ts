@@ -51,13 +51,6 @@ const DIFFERENCES = [
     mongo: [1, 0],
   },
   {
-    row: 'a number in a path, as `tags.0`',
-    values: [{ a: [5] }, { a: { 0: 5 } }],
-    filter: { 'a.0': 5 },
-    cairn: 400,
-    mongo: [0, 1],
-  },
-  {
     row: 'a position beyond the end of an array',
     values: [{ a: [1] }],
     filter: { '$.a[1]': null },

@@ -1,15 +1,13 @@
 // Paths into values, as queries name them, and lists of paths as one line of text.
+import { spellingRemedyOf } from '../../encoding/json/filter/path-spelling.js';
 import { elements, members } from '../json/text.js';
-
-/** A node refuses a dotted path that looks like JSON, like a list, or like a path with a direction. */
-const OTHER_SYNTAX = /^\s*[{[]|,|: ?1$|[: ](?:-1|asc|desc)$/i;
 
 /** A path with dots if the names allow it, and otherwise a JSON pointer. No names: the whole value. */
 export function pathOf(names: readonly string[]): string {
   // At the start, `-` means descending and `$` an operator. At the end, `[]` marks an array.
   const isPlain = names.every((name) => /^[^./$-][^.]*$/.test(name) && !name.endsWith('[]'));
   const dotted = names.join('.');
-  return isPlain && !OTHER_SYNTAX.test(dotted) ? dotted : pointerOf(names);
+  return isPlain && spellingRemedyOf(dotted) === null ? dotted : pointerOf(names);
 }
 
 export function pointerOf(names: readonly string[]): string {

@@ -5,6 +5,7 @@ import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
 import type { PointQueryOptions } from './index-reads/point-query.js';
+import { beforePosition, hasPosition, projectedPage } from './late-projection.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
 import { QueryRun, type QueryRunOptions } from './query-run.js';
@@ -51,6 +52,12 @@ export class Queries {
   /** See `Service.query`. */
   async run(request: AnyRequest, client: QueryOptions): Promise<Uint8Array> {
     if (this.#isClosed) throw shuttingDown();
+    if (request.kind === 'query' && !this.#features.has('array-positions') && request.fields?.some(hasPosition)) {
+      return projectedPage(
+        await this.run({ ...request, fields: request.fields.map(beforePosition) }, client),
+        request.fields,
+      );
+    }
     const run = new QueryRun(this.#options, this.#features.has('exact-sorts') ? request : withCutSort(request), client);
     const admitted = this.queue.tryAcquire() ? null : this.#waitForPermit(request, client);
     const answer = run.answer(admitted);

@@ -1,10 +1,13 @@
 // Checks a file and the paths of its inputs before the file is stored, so that a version that
 // becomes current also loads.
 
+import { errorOrThrow } from '../../base/errors.js';
+import { parsePath } from '../../encoding/json/filter/path.js';
+import { spellingRemedyOf } from '../../encoding/json/filter/path-spelling.js';
+import { pointerTo } from '../../encoding/json/pointer.js';
 import type { RouteRequest } from '../runtime/types.js';
 import type { InputSpec, PushJson, VersionJson } from './model-json.js';
 import { namesText } from './model.js';
-import { stepsOf } from './predict/features.js';
 import { foundText, isRefusalWith, Refusal, badRequest } from './refusal.js';
 import type { Signature } from './runtime/messages.js';
 import type { Runtime } from './runtime/runtime.js';
@@ -82,7 +85,7 @@ function withRemedy(problem: string): string {
 }
 
 /** Each mapping is `NAME=PATH,PATH`. An input without one reads the member with its own name. */
-function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]): InputSpec[] {
+export function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]): InputSpec[] {
   const paths = new Map<string, string[]>();
   for (const mapping of mappings) {
     const name = inputs.find((input) => mapping.startsWith(`${input.name}=`))?.name;
@@ -103,11 +106,15 @@ function pathsOf(list: string): string[] {
   if (paths.length > 1 && paths.includes('')) {
     throw badRequest(`input: expected a path before and after each comma, found ${foundText(list)}`);
   }
-  for (const path of paths) stepsOf(path);
+  try {
+    for (const path of paths) parsePath(path, '');
+  } catch (error) {
+    throw badRequest(`input: ${errorOrThrow(error).message}`);
+  }
   return paths;
 }
 
 /** Exporters choose names such as `input.1`, which stand for one member and not for two steps. */
 function ownPath(name: string): string {
-  return /^[/$]|\./.test(name) ? `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}` : name;
+  return /^[/$]|\./.test(name) || spellingRemedyOf(name) !== null ? pointerTo([name]) : name;
 }

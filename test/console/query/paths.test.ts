@@ -15,7 +15,7 @@ test('the node reads the path of any names as those names, also in a sort or an 
     }),
   );
   assert.equal(pathOf(['address', 'city']), 'address.city');
-  for (const name of ['item desc', 'a,b', 'a:1', '{a}']) assert.equal(pathOf([name]), `/${name}`);
+  for (const name of ['item desc', 'a,b', 'a:-1', '{a:1}', 'a[0]']) assert.equal(pathOf([name]), `/${name}`);
   assert.equal(pathOf(['a.b']), '/a.b');
 });
 

@@ -163,7 +163,7 @@ test('a filter is compared with the whole value, in any partition and on disk, a
       assert.equal(answered(outcome).succeeded, holds, JSON.stringify([op, key, filter]));
     }
   }
-  for (const filter of [{ 'members.0': 'ann' }, { a: { $foo: 1 } }]) {
+  for (const filter of [{ 'members[]': 'ann' }, { a: { $foo: 1 } }]) {
     assertFails(await world.run(world.send({ compare: [{ key: room, filter }] })), 'invalid_query', /^compare\[0\]/);
   }
 });

@@ -152,36 +152,14 @@ test('every node reports why an aggregate over one array is refused', async () =
   }
 });
 
-test('a name that looks like a position or a wildcard is refused where it meets an array', async () => {
-  const world = await worldWith(
-    valuesOf(1, () => ({ n: 1, loc: [5], items: [{ loc: [5] }] })),
-    ['n'],
-  );
-  const position = /Write \$\.loc\[0\] for the position/;
-  for (const [json, message] of [
-    [{ filter: { 'loc.0': 5 } }, position],
-    [{ filter: { $or: [{ n: 2 }, { 'loc[0]': { $ne: 5 } }] } }, position],
-    [{ filter: { items: { $elemMatch: { '/loc/0': 5 } } } }, position],
-    [{ sort: ['loc.0'] }, position],
-    [{ filter: { 'loc[]': 5 } }, /not the elements/],
-    [{ filter: { 'items.*.loc': 5 } }, /not the elements/],
-    [{ filter: { n: 1 }, index: true, fields: ['loc.0'] }, /cannot select array positions/],
-  ] as const) {
-    const asking = query(world.service, JSON.stringify({ prefix, ...json }));
-    await assert.rejects(world.run(asking), { code: 'invalid_query', message }, JSON.stringify(json));
-  }
-  await assert.rejects(world.run(aggregate(world.service, { prefix, groupBy: ['loc.0'] })), position);
-  await assert.rejects(world.run(aggregate(world.service, { prefix, compute: { n: { $sum: 'loc[0]' } } })), position);
-});
-
-test('such a name selects the member that has it', async () => {
+test('a name that looks like a position or a wildcard selects the member that has it', async () => {
   const values = [
     { stars: { 5: 1 }, 'tags[]': ['a'], list: [{ 0: 1 }] },
     { stars: [], list: [{ 0: 2 }] },
     { loc: [1] },
   ];
   const world = await worldWith(valuesOf(3, (n) => values[n]));
-  for (const filter of [{ 'stars.5': 1 }, { 'tags[]': 'a' }, { 'list.0': 1 }, { 'stars.5': 1, '$.loc["0"]': null }]) {
+  for (const filter of [{ 'stars.5': 1 }, { '/tags[]': 'a' }, { 'list.0': 1 }, { 'stars.5': 1, '$.loc["0"]': null }]) {
     assert.deepEqual(keysOf(await world.run(query(world.service, { prefix, filter }))), ['order:00000']);
   }
 });

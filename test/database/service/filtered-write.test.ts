@@ -116,17 +116,10 @@ test("MongoDB's spellings of positions and updates are rejected, because they wo
     const body = Buffer.from(JSON.stringify({ prefix: '', filter: {}, ...members }));
     return parseFilteredWrite('patch' in members ? 'patch' : 'delete', body);
   };
-  for (const path of ['loc.0', '/loc/0', 'loc[0]']) {
-    assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /Write \$\.loc\[0\] for the position/);
-    assert.throws(parse({ ...APPEND, filter: { $or: [{ n: 1 }, { [path]: null }] } }), { code: 'invalid_query' });
-  }
-  const wildcards = ['a[]', 'a[*]', 'a[-1]', 'a[].b', 'a[0][]', 'a[0:2]', "a['b']", 'a[?(@.b)]', '/a[]', '/a/-'];
+  const wildcards = ['a[]', 'a[*]', 'a[-1]', 'a[].b', 'a[0][]', 'a[0:2]', "a['b']", 'a[?(@.b)]', 'a[0]', 'a.-'];
   for (const path of [...wildcards, 'a.*', 'a.*.b', 'a.$.b', 'a.$[].b', 'a.-1']) {
-    assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /not the elements of an array/, path);
-    assert.throws(parse({ ...APPEND, filter: { b: { $elemMatch: { [path]: null } } } }), /not the elements/, path);
-    assert.throws(parse({ filter: { n: 1, [path]: { $in: [1, null] } } }), /not the elements/, path);
-    // This filter matches only values that have a member of this name.
-    assert.doesNotThrow(parse({ filter: { n: { $ne: 1 }, [path]: { $gt: 5 } } }), path);
+    assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /is not a valid path/, path);
+    assert.throws(parse({ filter: { b: { $elemMatch: { [path]: null } } } }), /is not a valid path/, path);
   }
   assert.doesNotThrow(parse({ filter: { '$["a[]"]': 1, 'weight [kg]': 1, 'a-1': 1, 'a.$ref': 1 } }));
   assert.throws(parse({ patch: { 'address.city': 'Rome' } }), /dotted path/);

@@ -12,6 +12,15 @@ test('paths give their elements in order, and an array all of its own', () => {
   assert.deepEqual(read([-1], [''], 7), { shape: [], elements: [7] });
 });
 
+test('a name passes through an array, and the position of a JSONPath selects no member', () => {
+  assert.deepEqual(read([-1, 2], ['items.n'], { items: [{ n: 1 }, { n: 2 }] }).elements, [1, 2]);
+  assert.throws(() => read([-1, 1], ['$.a[0]'], { a: { 0: 1 } }), /found nothing/);
+});
+
+test('a stored model keeps a spelling that a push refuses', () => {
+  assert.deepEqual(read([-1, 1], ['a[0]'], { 'a[0]': 1 }).elements, [1]);
+});
+
 test('open lengths follow from the count, or from nested arrays', () => {
   assert.deepEqual(read([-1, -1, 2], [''], [1, 2, 3, 4, 5, 6]).shape, [3, 2]);
   assert.deepEqual(read([-1, -1, -1], [''], [[1, 2, 3]]).shape, [1, 3]);

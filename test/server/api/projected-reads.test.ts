@@ -190,11 +190,9 @@ test('each HTTP read refuses bad fields, and names the mistake', async () => {
   const mistakes = [
     ['', /at least one path/],
     ['title,', /both sides of a comma/],
-    ['-title', /cannot be excluded/],
+    ['-title', /cannot exclude/],
     ['["title"]', /found JSON/],
-    ['$.cards[0]', /without an array position/],
-    ['cards.0', /cannot select array positions/],
-    ['cards[0]', /cannot select array positions/],
+    ['cards[0]', /Write "cards.0"/],
     ['a..b', /before and after each dot/],
     [Array.from({ length: 101 }, (_, i) => `a${i}`).join(), /at most 100 paths/],
   ] as const;

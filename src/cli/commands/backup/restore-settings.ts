@@ -4,8 +4,10 @@ import { errorOrThrow } from '../../../base/errors.js';
 import { parseJsonText } from '../../../base/parse-json.js';
 import type { SchemaEntry } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
-import type { IndexDefinition } from '../../../database/commands/index-rows.js';
+import { fieldPath, type IndexDefinition } from '../../../database/commands/index-rows.js';
 import { parseIndexDefinition, withDefinition } from '../../../database/index-catalog/index-definitions.js';
+import { literalSpelling } from '../../../encoding/json/filter/path.js';
+import { spellingRemedyOf } from '../../../encoding/json/filter/path-spelling.js';
 import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
 import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { ConflictError, MirrorError } from '../../../client/errors.js';
@@ -179,7 +181,8 @@ export async function missingIndexes(past: readonly PastIndex[], port: HttpPort)
   const { items } = await callHttpPort(port, calls.listIndexes);
   // The nodes validate with the same function, which ignores ids.
   let all: readonly IndexDefinition[] = items.map((index) => ({ ...index, id: 0 }));
-  return past.filter(({ name, prefix, fields }) => {
+  const wanted = past.map((index) => ({ ...index, fields: index.fields.map(validSpelling) }));
+  return wanted.filter(({ name, prefix, fields }) => {
     try {
       const next = withDefinition(all, { ...parseIndexDefinition(name, { prefix, fields }), id: 0 });
       all = next ?? all;
@@ -189,6 +192,12 @@ export async function missingIndexes(past: readonly PastIndex[], port: HttpPort)
       throw new ConflictError('index_refused', problem, 'refused');
     }
   });
+}
+
+/** A stored index may have a spelling that a node refuses in a new index. The JSON pointer names the same member. */
+function validSpelling(field: string): string {
+  const path = fieldPath(field, '');
+  return spellingRemedyOf(path.text) === null ? field : literalSpelling(path) + field.slice(path.text.length);
 }
 
 /**

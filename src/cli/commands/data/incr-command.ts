@@ -24,7 +24,7 @@ interface Counter {
 
 export function defineIncrement(incr: Command, terminal: Terminal): void {
   incr
-    .option('--path <member>', 'increment this member of the JSON value, such as stats.views or $.scores[0]')
+    .option('--path <member>', 'increment this member of the JSON value, such as stats.views or scores.0')
     .option(
       '--ttl <duration>',
       'if the command creates the key, the key expires after this time, such as 90 (seconds) or 10m',

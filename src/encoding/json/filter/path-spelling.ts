@@ -6,6 +6,8 @@ import { shortened } from '../pointer.js';
 
 /** Most paths match this, and need no other test. */
 const ORDINARY = /^[\w.]*$/;
+/** A comma between parentheses is part of a name, as in `Weight (kg, net)`. */
+const PARENTHESES = /\([^()]*\)/g;
 const QUOTED_STEP = /\["(?:[^"\\]|\\.)*"\]/g;
 /** A bracket after a space is part of a name, as in `ratio [-]`. */
 const POSITION = /(?<! )\[(\d+)\]/g;
@@ -23,7 +25,8 @@ export function spellingRemedyOf(text: string): string | null {
   if (DIRECTION.test(names)) {
     return 'Write the plain path: only a sort has a direction, as in "-total", and "fields" cannot exclude a member';
   }
-  if (names.includes(',')) return 'Pass each path separately instead of joining them with commas';
+  if (names.replaceAll(PARENTHESES, '').includes(','))
+    return 'Pass each path separately instead of joining them with commas';
   const plain = names.replaceAll(WILDCARD, '').replaceAll(POSITION, '.$1');
   if (OTHER_SELECTOR.test(plain)) return 'Select an element by its position from 0, as in "items.0.sku"';
   if (plain === names) return null;

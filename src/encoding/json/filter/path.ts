@@ -1,6 +1,6 @@
 import { errorOrThrow } from '../../../base/errors.js';
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
-import { parsePointer, pointerTo, shortened } from '../pointer.js';
+import { arrayIndex, parsePointer, pointerTo, shortened } from '../pointer.js';
 import { spellingRemedyOf } from './path-spelling.js';
 import { invalidQuery } from './refusal.js';
 
@@ -39,6 +39,11 @@ export function parseStoredPath(text: string, where: string): Path {
 /** Returns a spelling of the same path that is valid whatever its names are. */
 export function literalSpelling({ steps, canonical }: Path): string {
   return steps.some((step) => typeof step === 'number') ? jsonPathTo(steps) : canonical;
+}
+
+/** The element that a step selects where it meets an array. */
+export function positionOf(step: PathStep): number | null {
+  return typeof step === 'number' ? step : arrayIndex(step);
 }
 
 export function isJsonPath(text: string): boolean {

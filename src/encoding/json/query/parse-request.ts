@@ -144,16 +144,7 @@ function parseFields(member: Member): Path[] {
   if (elements.length === 0) {
     throw member.wrong('at least one path', 'Leave out "fields" for whole values, or use "keysOnly" for no values');
   }
-  return elements.map((element) => {
-    const path = element.path();
-    if (path.steps.some((step) => typeof step === 'number')) {
-      throw element.wrong(
-        'a path without an array position',
-        'Select the whole array, or a member of all its elements',
-      );
-    }
-    return path;
-  });
+  return elements.map((element) => element.path());
 }
 
 function parseGroupSort(member: Member, aggregate: AggregateRequest): GroupSort[] {

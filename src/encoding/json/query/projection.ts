@@ -1,32 +1,50 @@
 // A read with `fields` returns only some members of each value. Parsing and serializing a value would be slow, and
 // would round its numbers. So the paths form a tree, and a projection walks the value's bytes once: it copies the text
 // of the selected members, and skips all other members. It checks nothing, because stored JSON is valid.
+//
+// Each path must select the same in the result as in the stored value, so a selected element keeps its position.
 
 import { CLOSE_BRACKET, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../codec/json-scan.js';
 import { copyBytes, equalRanges } from '../../../base/bytes.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { ItemView, StoredVersion } from '../../codec/versions.js';
-import type { Path } from '../filter/path.js';
+import { positionOf, type Path, type PathStep } from '../filter/path.js';
 import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.js';
 import { bytesOfString, unescapeInto } from '../filter/strings.js';
 
 const FIRST_OUTPUT_BYTES = 256;
 /** `unescapeInto` may write this many bytes beyond its limit. */
 const UNESCAPE_SPARE_BYTES = 3;
+const NO_NAME = new Uint8Array(0);
+const NO_FIELDS: readonly Field[] = [];
 
-/** A node of the tree of paths. */
+/** A node of the tree of paths. Several nodes can apply to one value, as `a.b` and `a.0.c` do to the first element of `a`. */
 class Field {
   readonly name: Uint8Array;
+  /** Saves an allocation for each member to which only this node applies. */
+  readonly alone: readonly Field[] = [this];
   readonly children: Field[] = [];
+  /** A step of digits is both here and in `children`. */
+  readonly elements = new Map<number, Field[]>();
   /** Has bit n if the name of a child has n bytes, modulo 32. */
   childLengths = 0;
+  /** True if the name of a child is no position. */
+  hasPlainChild = false;
   /** True if a path ends here. Longer paths through this member then have no effect. */
   isWhole = false;
   /** The number of the last object in which this member was written. */
   writtenIn = 0;
+  #withoutElements: Field | null = null;
 
   constructor(name: Uint8Array) {
     this.name = name;
+  }
+
+  /** What applies to each element of an array. A name passes into nested arrays, but a position does not. */
+  get inEachElement(): Field {
+    if (this.elements.size === 0) return this;
+    const { children, childLengths, hasPlainChild } = this;
+    return (this.#withoutElements ??= Object.assign(new Field(NO_NAME), { children, childLengths, hasPlainChild }));
   }
 
   child(name: Uint8Array, length: number): Field | null {
@@ -36,30 +54,39 @@ class Field {
     return null;
   }
 
-  addChild(name: Uint8Array): Field {
-    const child = new Field(name);
-    this.children.push(child);
-    this.childLengths |= 1 << name.length;
-    return child;
+  /** Adds the step if it is new. */
+  add(step: PathStep): Field {
+    const name = typeof step === 'string' ? bytesOfString(step) : null;
+    const position = positionOf(step);
+    const others = position === null ? [] : (this.elements.get(position) ?? []);
+    const known = name === null ? others.find((other) => other.name === NO_NAME) : this.child(name, name.length);
+    if (known) return known;
+    const field = new Field(name ?? NO_NAME);
+    if (position === null) this.hasPlainChild = true;
+    else this.elements.set(position, [...others, field]);
+    if (name !== null) {
+      this.children.push(field);
+      this.childLengths |= 1 << name.length;
+    }
+    return field;
   }
 }
 
 /** Reduces JSON values to the members at some paths, like an inclusion projection of MongoDB. */
 export class Projection {
-  readonly #root = new Field(new Uint8Array(0));
+  readonly #root = new Field(NO_NAME);
   readonly #output = new ByteWriter(FIRST_OUTPUT_BYTES, FIRST_OUTPUT_BYTES);
   /** Holds an unescaped name. A name that is truncated here is still longer than every name in the tree. */
   readonly #name: Uint8Array;
   #objects = 0;
 
-  /** The paths must have no array positions. */
   constructor(paths: readonly Path[]) {
     let longestName = 0;
     for (const { steps } of paths) {
       let field = this.#root;
-      for (const name of steps.map(String).map(bytesOfString)) {
-        field = field.child(name, name.length) ?? field.addChild(name);
-        longestName = Math.max(longestName, name.length);
+      for (const step of steps) {
+        field = field.add(step);
+        longestName = Math.max(longestName, field.name.length);
       }
       field.isWhole = true;
     }
@@ -71,7 +98,7 @@ export class Projection {
     const output = this.#output;
     output.length = 0;
     const at = skipSpace(bytes, start, end);
-    if (this.#root.isWhole || isContainer(bytes, at)) this.#writeValue(this.#root, bytes, at, end);
+    if (this.#root.isWhole || isContainer(bytes, at)) this.#writeValue(this.#root.alone, bytes, at, end);
     else output.ascii('{}');
     return output;
   }
@@ -97,64 +124,142 @@ export class Projection {
   }
 
   /** Like the methods below, this method returns the offset after the value that begins at `start`. */
-  #writeValue(field: Field, bytes: Uint8Array, start: number, end: number): number {
-    if (!field.isWhole && bytes[start] === OPEN_BRACE) return this.#writeObject(field, bytes, start, end);
-    if (!field.isWhole && bytes[start] === OPEN_BRACKET) return this.#writeArray(field, bytes, start, end);
+  #writeValue(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): number {
+    if (isContainer(bytes, start) && !fields.some(isWhole)) {
+      if (bytes[start] === OPEN_BRACE) return this.#writeObject(fields, bytes, start, end);
+      return this.#writeArray(fields, bytes, start, end);
+    }
     const after = skipValue(bytes, cachedViewOf(bytes), start, end);
     this.#output.bytes(bytes, start, after - start);
     return after;
   }
 
-  /** Projects each object and nested array, and omits the scalars. */
-  #writeArray(field: Field, bytes: Uint8Array, start: number, end: number): number {
+  /** Projects the objects and nested arrays, and the selected elements. Any other element is omitted, or becomes null. */
+  #writeArray(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): number {
     const output = this.#output;
+    const hasPositions = fields.some(({ elements }) => elements.size > 0);
+    const lastSelected = hasPositions ? lastSelectedPosition(fields, bytes, start, end) : -1;
+    const inEach = hasPositions ? this.#fieldsOfEachElement(fields, bytes, start, end) : fields;
     output.ascii('[');
     const emptyLength = output.length;
     let at = skipSpace(bytes, start + 1, end);
-    while (at < end && bytes[at] !== CLOSE_BRACKET) {
-      if (isContainer(bytes, at)) {
-        if (output.length > emptyLength) output.ascii(',');
-        at = this.#writeValue(field, bytes, at, end);
-      } else {
-        at = skipValue(bytes, cachedViewOf(bytes), at, end);
-      }
+    for (let position = 0; at < end && bytes[at] !== CLOSE_BRACKET; position++) {
+      const own = position <= lastSelected ? union(inEach, this.#fieldsAt(position, fields, bytes, at, end)) : inEach;
+      const isKept = isContainer(bytes, at) ? own.length > 0 : own.some(isWhole);
+      if ((isKept || position <= lastSelected) && output.length > emptyLength) output.ascii(',');
+      if (!isKept && position <= lastSelected) output.ascii('null');
+      at = isKept ? this.#writeValue(own, bytes, at, end) : skipValue(bytes, cachedViewOf(bytes), at, end);
       at = skipComma(bytes, at, end);
     }
     output.ascii(']');
     return at + 1;
   }
 
-  #writeObject(field: Field, bytes: Uint8Array, start: number, end: number): number {
+  /** Digits apply to each element only if an element has such a member. Otherwise `a.0` would leave a `{}` of each object. */
+  #fieldsOfEachElement(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): readonly Field[] {
+    const named = fields.filter(({ children }) => children.length > 0);
+    const hasMember = (element: number): boolean => this.#childrenIn(named, bytes, element, end).length > 0;
+    const applies = named.some((field) => field.hasPlainChild) || elementStarts(bytes, start, end).some(hasMember);
+    return applies ? named.map((field) => field.inEachElement) : NO_FIELDS;
+  }
+
+  /** As in `PathReader`, digits do not select an element that has a member of that name. */
+  #fieldsAt(
+    position: number,
+    fields: readonly Field[],
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): readonly Field[] {
+    const selected = fields.flatMap(({ elements }) => elements.get(position) ?? []);
+    if (selected.length === 0) return NO_FIELDS;
+    const members = this.#childrenIn(fields, bytes, start, end);
+    return selected.filter((field) => !members.includes(field));
+  }
+
+  /** Returns the children of `fields` that are members of the value at `start`. */
+  #childrenIn(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): readonly Field[] {
+    if (bytes[start] !== OPEN_BRACE) return NO_FIELDS;
+    const words = cachedViewOf(bytes);
+    const lengths = childLengthsOf(fields);
+    let found = NO_FIELDS;
+    let at = skipMembers(bytes, words, start + 1, end, lengths);
+    while (at < end && bytes[at] === QUOTE) {
+      const nameEnd = skipString(bytes, words, at, end);
+      found = union(found, this.#childrenNamed(fields, bytes, at + 1, nameEnd - 1));
+      at = skipMembers(bytes, words, skipValue(bytes, words, skipColon(bytes, nameEnd, end), end), end, lengths);
+    }
+    return found;
+  }
+
+  #writeObject(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): number {
     const output = this.#output;
     const words = cachedViewOf(bytes);
+    const lengths = childLengthsOf(fields);
     const object = ++this.#objects;
     output.ascii('{');
     const emptyLength = output.length;
-    let at = skipMembers(bytes, words, start + 1, end, field.childLengths);
+    let at = skipMembers(bytes, words, start + 1, end, lengths);
     while (at < end && bytes[at] === QUOTE) {
       const nameEnd = skipString(bytes, words, at, end);
-      const valueStart = skipSpace(bytes, skipSpace(bytes, nameEnd, end) + 1, end);
-      const child = this.#childNamed(field, bytes, at + 1, nameEnd - 1);
+      const valueStart = skipColon(bytes, nameEnd, end);
+      const children = this.#childrenNamed(fields, bytes, at + 1, nameEnd - 1);
+      const child = children[0];
       // If a name is repeated, its last member counts. Omitting a later scalar would revive the earlier member.
-      if (child !== null && (child.isWhole || isContainer(bytes, valueStart) || child.writtenIn === object)) {
+      if (child && (children.some(isWhole) || isContainer(bytes, valueStart) || child.writtenIn >= object)) {
         child.writtenIn = object;
         if (output.length > emptyLength) output.ascii(',');
         output.bytes(bytes, at, nameEnd - at);
         output.ascii(':');
-        at = this.#writeValue(child, bytes, valueStart, end);
+        at = this.#writeValue(children, bytes, valueStart, end);
       } else {
         at = skipValue(bytes, words, valueStart, end);
       }
-      at = skipMembers(bytes, words, at, end, field.childLengths);
+      at = skipMembers(bytes, words, at, end, lengths);
     }
     output.ascii('}');
     return at + 1;
   }
 
-  #childNamed(field: Field, bytes: Uint8Array, start: number, end: number): Field | null {
+  #childrenNamed(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): readonly Field[] {
     const name = this.#name;
-    return field.child(name, unescapeInto(bytes, start, end, name, name.length - UNESCAPE_SPARE_BYTES));
+    const length = unescapeInto(bytes, start, end, name, name.length - UNESCAPE_SPARE_BYTES);
+    if (fields.length === 1) return fields[0]!.child(name, length)?.alone ?? NO_FIELDS;
+    return [...new Set(fields.flatMap((field) => field.child(name, length) ?? []))];
   }
+}
+
+function union(a: readonly Field[], b: readonly Field[]): readonly Field[] {
+  return b.length === 0 ? a : [...new Set([...a, ...b])];
+}
+
+/** Returns -1 if the array is too short for every position. */
+function lastSelectedPosition(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): number {
+  const { length } = elementStarts(bytes, start, end);
+  const positions = fields.flatMap(({ elements }) => [...elements.keys()]);
+  return Math.max(-1, ...positions.filter((position) => position < length));
+}
+
+function elementStarts(bytes: Uint8Array, start: number, end: number): number[] {
+  const starts: number[] = [];
+  let at = skipSpace(bytes, start + 1, end);
+  while (at < end && bytes[at] !== CLOSE_BRACKET) {
+    starts.push(at);
+    at = skipComma(bytes, skipValue(bytes, cachedViewOf(bytes), at, end), end);
+  }
+  return starts;
+}
+
+function childLengthsOf(fields: readonly Field[]): number {
+  return fields.reduce((lengths, field) => lengths | field.childLengths, 0);
+}
+
+function skipColon(bytes: Uint8Array, nameEnd: number, end: number): number {
+  return skipSpace(bytes, skipSpace(bytes, nameEnd, end) + 1, end);
+}
+
+function isWhole(field: Field): boolean {
+  return field.isWhole;
 }
 
 function isContainer(bytes: Uint8Array, at: number): boolean {

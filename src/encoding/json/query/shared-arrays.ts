@@ -5,7 +5,7 @@
 
 import type { PathReader } from '../filter/path-reader.js';
 import type { PathValues } from '../filter/path-values.js';
-import type { Path } from '../filter/path.js';
+import { positionOf, type Path } from '../filter/path.js';
 import { invalidQuery } from '../filter/refusal.js';
 import { shortened } from '../pointer.js';
 import type { AggregateRequest } from './request.js';
@@ -16,6 +16,8 @@ interface SharedParent {
   readonly paths: readonly Path[];
   /** The values at the steps that both paths begin with. */
   readonly values: PathValues;
+  /** The values at each next step of digits. Such a step enters all elements only if it names a member of theirs. */
+  readonly numerals: readonly PathValues[];
 }
 
 export class SharedArrays {
@@ -23,8 +25,12 @@ export class SharedArrays {
 
   constructor({ groupBy, compute }: AggregateRequest, reader: PathReader) {
     const add = (parts: readonly number[], a: Path, b: Path): void => {
-      const parent = parentOf(a, b);
-      if (parent !== null) this.#parents.push({ parts, paths: [a, b], values: reader.add(parent) });
+      const depth = sharedDepthOf(a, b);
+      if (depth < 0) return;
+      const numerals = [a, b]
+        .filter(({ steps }) => depth < steps.length && positionOf(steps[depth]!) !== null)
+        .map(({ steps }) => reader.add({ steps: steps.slice(0, depth + 1) }));
+      this.#parents.push({ parts, paths: [a, b], values: reader.add({ steps: a.steps.slice(0, depth) }), numerals });
     };
     for (const [i, { path }] of groupBy.entries()) {
       for (const result of compute) add([i], path, result.path);
@@ -36,8 +42,9 @@ export class SharedArrays {
 
   /** `choices` are the distinct values at each path of `groupBy`, in the value that the reader has read last. */
   check(choices: readonly (readonly string[])[]): void {
-    for (const { parts, paths, values } of this.#parents) {
+    for (const { parts, paths, values, numerals } of this.#parents) {
       if (values.count <= 1 || parts.some((part) => choices[part]!.length === 1)) continue;
+      if (!numerals.every((numeral) => numeral.hasArrayOnWay)) continue;
       const names = paths.map(({ text }) => JSON.stringify(shortened(text))).join(' and ');
       throw invalidQuery(
         `/groupBy/${parts[0]}`,
@@ -49,9 +56,10 @@ export class SharedArrays {
 }
 
 /** A position selects only one element, so the paths do not share the elements of the array that it applies to. */
-function parentOf(a: Path, b: Path): Pick<Path, 'steps'> | null {
+function sharedDepthOf(a: Path, b: Path): number {
   let depth = 0;
-  while (depth < a.steps.length && a.steps[depth] === b.steps[depth]) depth++;
+  const shortest = Math.min(a.steps.length, b.steps.length);
+  while (depth < shortest && String(a.steps[depth]) === String(b.steps[depth])) depth++;
   while (typeof a.steps[depth] === 'number' || typeof b.steps[depth] === 'number') depth--;
-  return depth < 0 ? null : { steps: a.steps.slice(0, depth) };
+  return depth;
 }

@@ -2,10 +2,9 @@
 // that is missing, an element of another type and a wrong length are all `invalid_input`.
 
 import { parseJsonText } from '../../../base/parse-json.js';
-import { parseStoredPath } from '../../../encoding/json/filter/path.js';
-import { arrayIndex } from '../../../encoding/json/pointer.js';
+import { parseStoredPath, positionOf, type PathStep } from '../../../encoding/json/filter/path.js';
 import type { InputSpec } from '../model-json.js';
-import { foundText, invalidInput, isObject, type Refusal, badRequest } from '../refusal.js';
+import { foundText, invalidInput, isObject, type Refusal } from '../refusal.js';
 import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.js';
 
 /** The part of one input that comes from one value. Its shape lacks the dimension of the batch. */
@@ -23,20 +22,11 @@ export interface Source {
   readonly exact?: unknown;
 }
 
-/** Paths are written as in queries. Throws `invalid_request`. */
-export function stepsOf(path: string): readonly string[] {
-  try {
-    return parseStoredPath(path, '').steps.map(String);
-  } catch (error) {
-    throw badRequest(`input: ${(error as Error).message}`);
-  }
-}
-
 export class FeatureReader {
-  readonly #inputs: readonly { readonly spec: InputSpec; readonly steps: readonly (readonly string[])[] }[];
+  readonly #inputs: readonly { readonly spec: InputSpec; readonly steps: readonly (readonly PathStep[])[] }[];
 
   constructor(inputs: readonly InputSpec[]) {
-    this.#inputs = inputs.map((spec) => ({ spec, steps: spec.paths.map(stepsOf) }));
+    this.#inputs = inputs.map((spec) => ({ spec, steps: spec.paths.map((path) => parseStoredPath(path, '').steps) }));
   }
 
   /** Throws `invalid_input`. */
@@ -75,13 +65,24 @@ function isRounded(part: unknown): boolean {
   return Array.isArray(part) ? part.some(isRounded) : Number.isInteger(part) && !Number.isSafeInteger(part);
 }
 
-function partAt(value: unknown, steps: readonly string[]): unknown {
+/** As in a query, a name passes through an array: `items.price` is the list of all prices. */
+function partAt(value: unknown, steps: readonly PathStep[]): unknown {
   let part = value;
-  for (const step of steps) {
-    if (Array.isArray(part)) part = part[arrayIndex(step) ?? part.length];
-    else part = isObject(part) && Object.hasOwn(part, step) ? part[step] : undefined;
+  for (const [i, step] of steps.entries()) {
+    if (Array.isArray(part)) {
+      const position = positionOf(step);
+      const hasMember = part.some((element) => memberOf(element, step) !== undefined);
+      if (position === null || hasMember) return part.map((element) => partAt(element, steps.slice(i)));
+      part = part[position];
+    } else {
+      part = memberOf(part, step);
+    }
   }
   return part;
+}
+
+function memberOf(value: unknown, step: PathStep): unknown {
+  return typeof step === 'string' && isObject(value) && Object.hasOwn(value, step) ? value[step] : undefined;
 }
 
 function addElements(elements: Element[], { datatype }: InputSpec, part: unknown, path: string): void {

@@ -226,12 +226,6 @@ test('patch lists the values that a merge patch would discard, also in a dry run
   assert.deepEqual([(await cairn.get('user:1'))!.value, (await cairn.get('user:1:visits'))!.value], [{}, 41]);
 });
 
-test('a delete rejects a negated wildcard before it meets an array', async () => {
-  const selection = { prefix: 'doc:', filter: { 'tags[]': { $ne: 'keep' } } };
-  assert.match(await send('POST', 'query', selection), /^200 /);
-  assert.match(await send('POST', 'query/delete', selection), /^400 .*not the elements/);
-});
-
 test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', async (t) => {
   const cairn = node.client(t);
   await Promise.all(Array.from({ length: 80 }, (_, i) => cairn.put(`large:${i}`, { n: 1 })));
@@ -285,13 +279,13 @@ test('unfinished keys are sent again under the same session, and only a failed c
   assert.notDeepEqual(requests[4]!.session, requests[1]!.session);
 });
 
-test('a name that looks like array elements fails in a filter that meets an array, and in a patch', async (t) => {
+test('a name that looks like array elements fails in a filter, and in a patch', async (t) => {
   const cairn = node.client(t);
   const prefix = 'warned:';
   await cairn.put('warned:1', { items: [{ n: 1 }] });
   const selection = { prefix, filter: { 'items[].n': 1 } };
-  await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message: /not the elements/ });
-  assert.match((await cli('del --prefix warned: --filter {"items[].n":1} --yes')).err, /not the elements/);
+  await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message: /is not a valid path/ });
+  assert.match((await cli('del --prefix warned: --filter {"items[].n":1} --yes')).err, /is not a valid path/);
   assert.match(await send('POST', 'query/patch', { prefix, filter: {}, patch: { 'items[0]': {} } }), /^422.*not paths/);
   for (const patch of [{ 'weight [kg]': 1, list: [{ 'a[]': 1 }] }, [{ op: 'add', path: '/a[]', value: 1 }]]) {
     assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).failed, 0);

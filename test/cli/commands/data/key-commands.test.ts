@@ -81,10 +81,9 @@ test('incr creates missing parents, loses no concurrent increment, and overwrite
 
 test('incr spells an array position as a query does', async (t) => {
   const cairn = await nodeWith(t, { k: '{"loc":[5,{}]}' });
-  for (const path of ['loc.0', 'loc[0]'])
-    assert.match((await cairn(`incr k --path ${path}`)).err, /^error: .*Write \$\.loc\[0\]/);
-  for (const path of ['$.loc[0]', '$.loc[1].hours["9"]']) await cairn(`incr k --path ${path}`);
-  assert.equal((await cairn('get k -o raw')).out, '{"loc":[6,{"hours":{"9":1}}]}\n');
+  assert.match((await cairn('incr k --path loc[0]')).err, /^error: .*Write "loc.0"/);
+  for (const path of ['$.loc[0]', 'loc.0', '$.loc[1].hours["9"]']) await cairn(`incr k --path ${path}`);
+  assert.equal((await cairn('get k -o raw')).out, '{"loc":[7,{"hours":{"9":1}}]}\n');
 });
 
 test('a merge patch of one key with an operator is refused', async (t) => {
@@ -122,12 +121,12 @@ test('an update whose operator a shell has removed is refused, and other empty n
   assert.equal((await cairn('get k -o raw')).out, '{"n":0,"":1,"a":{"":{}}}\n');
 });
 
-test('incr applies a position only to an array, and a name only to an object', async (t) => {
+test('incr applies the position of a JSONPath only to an array', async (t) => {
   const cairn = await nodeWith(t, { k: '{"hours":{"0":5},"loc":[5]}', list: '[5]' });
   const { code } = await cairn('incr k');
-  for (const wrong of ['k $.hours[0]', 'k $.loc["0"]', 'k $.loc["-"].a', 'k $[0]', 'new $[0]', 'list $["0"]']) {
+  for (const wrong of ['k $.hours[0]', 'k $[0]', 'new $[0]']) {
     const ran = await cairn(`incr ${wrong.replace(' ', ' --path ')}`);
-    assert.match(ran.err, /patch_failed: .*expected an (?:array|object) at \$/);
+    assert.match(ran.err, /patch_failed: .*expected an array at \$/);
     assert.equal(ran.code, code);
   }
   await cairn('incr list --path $[0]');

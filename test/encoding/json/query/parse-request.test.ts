@@ -88,7 +88,7 @@ test('a mistake in a query is answered with its place and its remedy', () => {
     ['"fields":{"a":1}', '/fields', /an array of paths to return/],
     ['"fields":[]', '/fields', /at least one path/],
     [`"fields":[${'"a",'.repeat(100)}"a"]`, '/fields', /at most 100/],
-    ['"fields":["a","-b"]', '/fields/1', /cannot be excluded/],
+    ['"fields":["a","-b"]', '/fields/1', /cannot exclude/],
     ['"fields":["a"],"keysOnly":true', '/fields', /cannot be combined/],
     ['"keys_only":true', '/keys_only', /Write "keysOnly"/],
     ['"status":"open"', '/status', /expected one of "prefix", "filter"/],

@@ -16,6 +16,8 @@ test('an aggregate is refused if a group would get the elements of another group
     [sumBy('$.items.loc[0]', '$.items.loc[1]'), ORDER],
     [sumBy('order.items.sku', 'order.items.count'), { order: ORDER }],
     [sumBy('sku', 'count'), [TEA, CUP]],
+    [sumBy('years.2026', 'years.2027'), { years: [{ 2026: 1, 2027: 2 }, { 2026: 3 }] }],
+    [sumBy('orders.0.items.sku', '$.orders[0].items.count'), { orders: [ORDER] }],
     [sumBy('items.sku', 'items.count'), { items: [TEA, { count: 3 }] }],
     [{ groupBy: [{ path: 'scores', step: 10 }], compute: { n: { $max: 'scores' } } }, ORDER],
     [{ groupBy: ['total', 'items.sku', 'items.color'] }, ORDER],
@@ -41,4 +43,11 @@ test('arrays that do not mix up the groups are aggregated', () => {
     const values = [JSON.stringify(value)];
     assert.equal(groupsJson(accumulated(grouping, values)), modelGroups(grouping, values));
   }
+});
+
+test('a number that selects one element shares no array with another path', () => {
+  const values = [JSON.stringify(ORDER)];
+  const expected = groupsJson(accumulated(sumBy('$.items[0].tags', '$.items[1].count'), values));
+  const found = groupsJson(accumulated(sumBy('items.0.tags', 'items.1.count'), values));
+  assert.equal(found, expected.replaceAll('$.items[0].tags', 'items.0.tags'));
 });

@@ -59,7 +59,7 @@ test('paths are written as in filters, and digits select an element where they m
     ['{}', '{"$set":{"$.l[1].a":1,"/a.b":2,"m.0":3}}', '{"l":[null,{"a":1}],"a.b":2,"m":{"0":3}}'],
     ['{"l":[]}', '{"$inc":{"l.2":1,"l.0":1}}', '{"l":[1,null,1]}'],
     ['{"l":[1,2]}', '{"$unset":{"l.0":"","l.5":"","x.y":""}}', '{"l":[null,2]}'],
-    ['{}', '{"$set":{"a[0]":1,"__proto__.x":1}}', '{"a[0]":1,"__proto__":{"x":1}}'],
+    ['{}', '{"$set":{"/a[0]":1,"__proto__.x":1}}', '{"a[0]":1,"__proto__":{"x":1}}'],
   ]);
 });
 
@@ -79,7 +79,7 @@ test('a malformed update is refused with the name of its mistake', () => {
     ['{"$set":{"a":1},"b":2}', /only operators, found the member "b"/],
     ['{"$set":{"a":1},"$inc":{"a.b":1}}', /already changes this path/],
     ['{"$set":{"l.0":1,"$.l[0]":2}}', /already changes this path/],
-    ['{"$set":{"l.$.a":1}}', /no positional operators/],
+    ['{"$set":{"l.$.a":1}}', /an update needs a position/],
     ['{"$set":{"":1}}', /the path is empty/],
     ['{"$inc":{"n":"1"}}', /expected a number/],
     ['{"$push":{"l":{"$slice":1}}}', /\$slice needs \$each/],
@@ -101,7 +101,6 @@ test('an update that does not fit the stored value fails with its path', () => {
     ['{"l":"x"}', '{"$push":{"l":1}}', '/l'],
     ['{"o":{}}', '{"$set":{"$.o[0]":1}}', '/o/0'],
     ['{"a":1,"a":2}', '{"$unset":{"a":""}}', '/a'],
-    ['{"l":[1]}', '{"$set":{"l[0]":2}}', '/l[0]'],
     ['[]', `{"$set":{"${MAX_PADDING + 1}":1}}`, `/${MAX_PADDING + 1}`],
   ]) {
     assert.throws(() => updated(value!, update!), { code: 'patch_failed', extra: { path } }, update);
