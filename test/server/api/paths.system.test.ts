@@ -92,7 +92,7 @@ async function usesOf(world: Awaited<ReturnType<typeof start>>, name: string, ro
     const options = ['--prefix', prefix, '--filter', JSON.stringify(filter), '--to', receiver.origin, '--initial'];
     await cli('feed', 'create', name, ...options);
     const { changes } = (await receiver.deliveryOf(b)).data;
-    await cli('feed', 'delete', name, '--yes');
+    await cli('feed', 'delete', name);
     return changes.filter(({ key }) => key?.startsWith(prefix)).map(({ key }) => key);
   };
   const index = async (): Promise<unknown> => {
