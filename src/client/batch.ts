@@ -17,6 +17,7 @@ import type { BatchResult, BatchSuccess } from './results.js';
 import type { UnaryRequest } from './unary-call.js';
 import { NO_OPTIONS, type Calls } from './calls.js';
 import { mayHaveUser, readRights } from './rights.js';
+import { stepOptions } from './step-options.js';
 import { sendTxn } from './transactions/txn.js';
 import type { OrderedWrite } from './write-order.js';
 
@@ -153,12 +154,12 @@ async function sendParts<Operation>(
     const asked = parts.find(({ route }) => route.ready !== null)?.route ?? calls.pool;
     if (mayHaveUser(asked)) {
       const { clock } = calls.ports;
-      const { deadlineMs } = calls.limitsOf(given);
+      const { deadlineMs, signal } = calls.limitsOf(given);
       const dueMs = clock.monotonicMs() + deadlineMs;
       const { write } = await readRights(calls, given, asked);
       const leftMs = Math.ceil(dueMs - clock.monotonicMs());
       if (leftMs <= 0) throw notSent(deadlineMs);
-      options = { ...given, deadlineMs: leftMs };
+      options = stepOptions({ deadlineMs, signal }, leftMs);
       // If a key is forbidden, a single node must reject the whole batch. Other nodes would write their parts.
       const mayWriteAll = operations.every((each) => covers(write, form.keyOf(each)));
       if (!mayWriteAll) return await sendPart(batch, { operations, route: asked }, options, true);

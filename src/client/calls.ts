@@ -15,6 +15,7 @@ import type { ClientPorts } from './client-ports.js';
 import { PendingWrites, type VersionsOf } from './pending-writes.js';
 import { type Channels, EndpointPool } from './connection/pool.js';
 import type { ScanRoute } from './connection/replica-set.js';
+import { WHOLE_DEADLINE, type StepOptions } from './step-options.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { SessionSlots } from './session-slots.js';
 import { WriteOrder } from './write-order.js';
@@ -62,7 +63,12 @@ export class Calls {
       maxBackoffMs = 2000,
     } = options;
     this.consistency = new ReadConsistency(options.consistency === 'stale');
-    this.#limits = { deadlineMs, signal: undefined, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
+    this.#limits = {
+      deadlineMs,
+      wholeDeadlineMs: undefined,
+      signal: undefined,
+      maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY,
+    };
     this.#deadlines = new DeadlineQueue(ports.clock);
     this.ports = ports;
     this.slots = new SessionSlots(ports.random);
@@ -125,11 +131,11 @@ export class Calls {
     return (isRouted ? this.#leaders?.ofScan(range) : null) ?? { route: this.pool, waitFor: (page) => page };
   }
 
-  limitsOf(options: CallOptions): CallLimits {
+  limitsOf(options: StepOptions): CallLimits {
     if (options === NO_OPTIONS) return this.#limits;
     const { deadlineMs = this.#limits.deadlineMs, signal } = options;
     if (signal !== undefined) allowManyListeners(signal);
-    return { deadlineMs, signal, maxAttempts: this.#limits.maxAttempts };
+    return { deadlineMs, wholeDeadlineMs: options[WHOLE_DEADLINE], signal, maxAttempts: this.#limits.maxAttempts };
   }
 
   /** `close` waits for a call that is made of several requests. */

@@ -10,6 +10,7 @@ import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import type { CallOptions, SchemaOptions } from './options.js';
 import type { SchemaChange, SchemaEntry } from './results.js';
+import { stepOptions } from './step-options.js';
 import type { UnaryRequest } from './unary-call.js';
 
 const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE, CATALOG_EPOCH } = wire.CatalogAction;
@@ -44,7 +45,7 @@ export async function waitForIndex(calls: Calls, name: string, given: CallOption
     if (options.deadlineMs !== undefined) {
       const deadlineMs = Math.floor(startMs + options.deadlineMs - clock.monotonicMs() - pauseMs);
       if (deadlineMs <= 0) throw notReady(index, options.deadlineMs);
-      poll = { ...options, deadlineMs };
+      poll = stepOptions(calls.limitsOf(options), deadlineMs);
     }
     await calls.pool.sleep(pauseMs);
   }
@@ -122,10 +123,11 @@ function set<T, Kind extends keyof CatalogRequest>(
   const options = checkedCopy(given, CALL_OPTIONS.call);
   if (calls.isClosed) throw closedError();
   const { clock } = calls.ports;
-  const endMs = clock.monotonicMs() + calls.limitsOf(options).deadlineMs;
+  const limits = calls.limitsOf(options);
+  const endMs = clock.monotonicMs() + limits.deadlineMs;
   const ask = <Result>(request: object): Promise<Result> => {
-    const deadlineMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()));
-    return send(calls, { [kind]: request }, { ...options, deadlineMs }, true);
+    const leftMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()));
+    return send(calls, { [kind]: request }, stepOptions(limits, leftMs), true);
   };
   const attempt = async (): Promise<T> => {
     try {

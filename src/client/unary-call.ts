@@ -23,6 +23,8 @@ import type { OrderedWrite } from './write-order.js';
 export interface CallLimits {
   /** The limit for the call, or for each page of a range or a watch. */
   readonly deadlineMs: number;
+  /** Set for a later step of a call, whose `deadlineMs` is the time that is left. Errors name the whole call's limit. */
+  readonly wholeDeadlineMs?: number | undefined;
   readonly signal: AbortSignal | undefined;
   /** Attempts to connect or to send, the first included. */
   readonly maxAttempts: number;
@@ -385,7 +387,7 @@ export class UnaryCall<T> implements Call, Expiring {
   deadlinePassed(): void {
     if (this.#resultNotKept !== null) return this.#fail(this.#resultNotKept);
     const channel = this.#channel;
-    const passed = `the deadline of ${this.#limits.deadlineMs} ms passed`;
+    const passed = `the deadline of ${this.#limits.wholeDeadlineMs ?? this.#limits.deadlineMs} ms passed`;
     if (channel === null) {
       const isBehindWrite = Boolean(this.#request.place?.blocked);
       const reason = isBehindWrite ? BEHIND_WRITE : (this.#lastError?.message ?? 'no endpoint answered');

@@ -8,6 +8,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { ClientPorts } from '../client-ports.js';
 import { ConflictError, DeadlineError } from '../errors.js';
 import type { CallOptions } from '../options.js';
+import { stepOptions } from '../step-options.js';
 import { TransactionAttempt, type AttemptPlan, type Conflict, type TransactionCalls } from './transaction-attempt.js';
 import { TransactionTurn, type TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
@@ -162,10 +163,9 @@ class TransactionTime {
 
   /** Throws if no time is left. A function that blocks the event loop returns before the deadline's timer runs. */
   commitOptions(): CallOptions {
-    const { signal } = this.#limits;
-    const deadlineMs = Math.ceil(this.#leftMs);
-    if (deadlineMs <= 0) throw this.#late();
-    return signal === undefined ? { deadlineMs } : { deadlineMs, signal };
+    const leftMs = Math.ceil(this.#leftMs);
+    if (leftMs <= 0) throw this.#late();
+    return stepOptions(this.#limits, leftMs);
   }
 
   async waitFor<T>(begin: () => Promise<T>): Promise<T> {
