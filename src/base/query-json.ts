@@ -3,17 +3,20 @@
 
 export type FilterOperand = null | boolean | number | string;
 
+/** Equality compares an object or an array as a whole, and ignores the order of members. */
+type WholeOperand<More> = FilterOperand | More | object;
+
 /** All operators of one object must hold. `More` are further operands, which the client turns into JSON. */
 export interface FilterOperators<More = never> {
-  readonly $eq?: FilterOperand | More;
-  readonly $ne?: FilterOperand | More;
+  readonly $eq?: WholeOperand<More>;
+  readonly $ne?: WholeOperand<More>;
   readonly $gt?: number | string | More;
   readonly $gte?: number | string | More;
   readonly $lt?: number | string | More;
   readonly $lte?: number | string | More;
-  readonly $in?: readonly (FilterOperand | More)[];
-  readonly $nin?: readonly (FilterOperand | More)[];
-  readonly $all?: readonly (FilterOperand | More)[];
+  readonly $in?: readonly WholeOperand<More>[];
+  readonly $nin?: readonly WholeOperand<More>[];
+  readonly $all?: readonly WholeOperand<More>[];
   readonly $size?: number;
   readonly $exists?: boolean;
   /** A pattern in the syntax of RE2. */
@@ -22,11 +25,22 @@ export interface FilterOperators<More = never> {
   readonly $elemMatch?: FilterOperators<More> | Filter<More>;
 }
 
+/**
+ * Operators, or the value that a member must equal. The index signatures admit an object literal, unless it has a
+ * misspelled operator. The last type admits arrays and values of interfaces, which fit no index signature.
+ */
+export type FilterCondition<More = never> =
+  | FilterOperand
+  | More
+  | FilterOperators<More>
+  | { readonly [name: string]: unknown; readonly [operator: `$${string}`]: never }
+  | (object & { readonly [Operator in keyof FilterOperators]?: never });
+
 /** Conditions by path, as in `{ status: 'open', 'address.city': { $in: ['Oslo', 'Rome'] } }`. */
 export interface Filter<More = never> {
   readonly $and?: readonly Filter<More>[];
   readonly $or?: readonly Filter<More>[];
-  readonly [path: string]: FilterOperand | More | FilterOperators<More> | readonly Filter<More>[] | undefined;
+  readonly [path: string]: FilterCondition<More> | undefined;
 }
 
 /** `chars` cuts a string, and `step` rounds a number down to a multiple. */

@@ -13,6 +13,7 @@ import type {
   ElectionOptions,
   GetOptions,
   IncrementOptions,
+  Instant,
   Key,
   ListOptions,
   LockOptions,
@@ -40,7 +41,6 @@ import type {
   QueryOptions,
   QueryPageOptions,
   SelectionOptions,
-  UpdateManyOptions,
 } from './query-types.js';
 import type {
   TransactionIncrementOptions,
@@ -50,6 +50,7 @@ import type {
   TransactionRangeOptions,
   TransactionUpdateOptions,
 } from './transactions/transaction.js';
+import type { UpdateManyOptions } from './typed-update.js';
 
 /**
  * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of
@@ -71,6 +72,7 @@ const any = (): boolean => true;
 const isNumber = (value: unknown): boolean => typeof value === 'number';
 const isText = (value: unknown): boolean => typeof value === 'string';
 const isListOfText = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
+const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null && !Array.isArray(value);
 const isFlag = (value: unknown): boolean => typeof value === 'boolean';
 
 function numberRule(expected: string, isUsable: (value: number) => boolean): Rule {
@@ -150,9 +152,10 @@ const EXPIRY: Rules<Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>> = {
     (value) => value >= MIN_TTL_SECONDS && value <= MAX_TTL_SECONDS,
   ),
   expiresAt: {
-    expected: 'a valid Date',
-    isType: (value) => isDate(value) || value instanceof Date,
-    isUsable: (value: Date) => !Number.isNaN(value.getTime()),
+    expected: 'a valid Date or a Temporal.Instant',
+    isType: (value) =>
+      isDate(value) || value instanceof Date || (isObject(value) && typeTagOf(value as object) === 'Temporal.Instant'),
+    isUsable: (value: Date | Instant) => 'epochMilliseconds' in value || !Number.isNaN(value.getTime()),
   },
 };
 const CONTENT_TYPE: Rule = {
@@ -189,7 +192,6 @@ const WAIT: Rule = seconds(0, 2_000_000);
 const ELECTION: Rules<ElectionOptions> = { ttlSeconds: LOCK_TTL, signal: CALL.signal, holder: TEXT };
 const LIST: Rule = { expected: 'an array', isType: Array.isArray, isUsable: any };
 
-const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null && !Array.isArray(value);
 const FILTER: Rule = { expected: 'an object, or its JSON text in a Uint8Array', isType: isObject, isUsable: any };
 const SELECTION: Rules<SelectionOptions> = {
   ...READ,

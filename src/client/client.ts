@@ -83,7 +83,6 @@ import type {
   FilteredCountOptions,
   KeyItem,
   PatchManyOptions,
-  UpdateManyOptions,
   QueryOptions,
   QueryPageOptions,
   FilteredWatchOptions,
@@ -132,7 +131,8 @@ import {
 import { TransactionQueues } from './transactions/transaction-turn.js';
 import type { Transaction } from './transactions/transaction.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
-import type { Patch, UpdateOperators } from './update-types.js';
+import type { UpdateManyOptions, UpdateOf } from './typed-update.js';
+import type { Patch } from './update-types.js';
 import { parsedEvent, watchOf } from './watch.js';
 
 /**
@@ -305,15 +305,15 @@ export class BinaryClient {
 
   /**
    * Applies MongoDB's update operators to a JSON value, atomically. A missing key is created only with `upsert`. Without
-   * `ttlSeconds` the key keeps its expiry.
+   * `ttlSeconds` the key keeps its expiry. With a type argument, the compiler checks the paths and operands.
    *
    * @param operators A member that is not an operator is refused. A Uint8Array holds the operators as JSON text.
    * @example
    * await cairn.update('room:7', { $addToSet: { members: 'ann' }, $inc: { joins: 1 } }, { upsert: true });
    */
-  async update(
+  async update<T = unknown>(
     key: Key,
-    operators: UpdateOperators | Uint8Array,
+    operators: NoInfer<UpdateOf<T>> | Uint8Array,
     options: UpdateOptions = NO_OPTIONS,
   ): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
@@ -630,13 +630,13 @@ export class BinaryClient {
   }
 
   /**
-   * Works like `patchMany`, with the operators of `update`.
+   * Works like `patchMany`, with the operators of `update`. A type argument checks the filter and the update.
    *
    * @example
    * await cairn.updateMany({ prefix: 'order:', filter: { status: 'late' }, update: { $inc: { reminders: 1 } } });
    */
-  async updateMany(options: UpdateManyOptions): Promise<FilteredWriteResult> {
-    return updateMany(this.#calls, options);
+  async updateMany<T = unknown>(options: NoInfer<UpdateManyOptions<T>>): Promise<FilteredWriteResult> {
+    return updateMany(this.#calls, options as UpdateManyOptions);
   }
 
   /**

@@ -7,13 +7,12 @@ import { JsonText } from '../encoding/json/json-text.js';
 import { findUpdateSyntax } from '../encoding/json/update-syntax.js';
 import { OPERATIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
-import { exactJson } from './filter-text.js';
+import { updateText } from './filter-text.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import { keyedResult } from './keyed-result.js';
-import type { BatchOperation, Key, PatchOptions, PutOptions, UpdateOptions, WriteOptions } from './options.js';
+import type { BatchOperation, Instant, Key, PatchOptions, PutOptions, UpdateOptions, WriteOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import type { UpdateOperators } from './update-types.js';
 
 // Converts the arguments of calls to fields of protocol messages, and the fields of responses to results. A request is
 // encoded when a connection is ready, and again for each retry. Its fields therefore share no memory with the caller.
@@ -112,19 +111,9 @@ function refuseOperators(patch: JsonText, where: string): void {
 
 /** Bytes are JSON text. The node refuses each member that is not an operator. */
 export function updateFields(update: object, { ttlSeconds, upsert }: UpdateOptions, where: string): ChangeFields {
-  const patch = givenJson(update) ?? updateBytes(update, where);
+  const patch = givenJson(update) ?? Buffer.from(updateText(update, where), 'utf8');
   const fields = { patch, format: wire.PatchFormat.UPDATE };
   return Object.assign(fields, ttlSeconds !== undefined && { ttlSeconds }, upsert && { upsert });
-}
-
-function updateBytes(update: object, where: string): Uint8Array {
-  if (typeof update !== 'object' || update === null || Array.isArray(update)) {
-    throw new TypeError(`${where}: expected an object such as { $set: { city: "Oslo" } }, found ${found(update)}`);
-  }
-  checkRemovals(update, where);
-  // JSON leaves out `{ $set: undefined }`, and a node refuses an update without operators.
-  const operators = Object.entries(update).map(([name, paths]) => [name, paths === undefined ? {} : paths]);
-  return jsonBytes(Object.fromEntries(operators), where);
 }
 
 /** A copy of JSON text that is given as bytes, else null. */
@@ -133,11 +122,6 @@ function givenJson(value: unknown): Uint8Array | null {
   const problem = bytes && jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw clientError(problem);
   return bytes;
-}
-
-/** JSON leaves out `undefined`. A condition of `$pull` would then remove more elements, and `$unset` nothing. */
-function checkRemovals({ $pull, $unset }: UpdateOperators, where: string): void {
-  exactJson({ $pull: $pull ?? null, $unset: $unset ?? null }, where);
 }
 
 export function isUpdate(patch: Pick<PatchFields, 'format'> | null | undefined): boolean {
@@ -171,7 +155,11 @@ export function expiryFields({
 > {
   if (ttlSeconds !== undefined) return { fractionalTtlSeconds: ttlSeconds };
   // On the wire 0 means "never", so a time in 1970 or earlier is sent as 1.
-  return expiresAt === undefined ? {} : { expiresAtMs: Math.max(expiresAt.getTime(), 1) };
+  return expiresAt === undefined ? {} : { expiresAtMs: Math.max(epochMsOf(expiresAt), 1) };
+}
+
+export function epochMsOf(time: Date | Instant): number {
+  return 'epochMilliseconds' in time ? time.epochMilliseconds : time.getTime();
 }
 
 export type BatchFields = NonNullable<NonNullable<RequestFields['batch']>['operations']>[number];

@@ -13,9 +13,10 @@ import { NO_BYTES, patchFields, updateFields, wanted } from './fields.js';
 import { parseJson } from './json-value.js';
 import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
 import { checkKnowsUpdateMany } from './node-version.js';
-import type { DeleteManyOptions, PatchManyOptions, UpdateManyOptions } from './query-types.js';
+import type { ChangeManyOptions, DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
 import { SessionSlots } from './session-slots.js';
+import type { UpdateManyOptions } from './typed-update.js';
 import type { UnaryRequest } from './unary-call.js';
 
 type Message = 'patchMany' | 'deleteMany';
@@ -44,11 +45,7 @@ export function updateMany(calls: Calls, options: UpdateManyOptions): Promise<Fi
   return new FilteredWriteRun(calls, 'patchMany', members, options, true).run();
 }
 
-function changeMembers(
-  name: 'patch' | 'update',
-  json: Uint8Array,
-  options: PatchManyOptions | UpdateManyOptions,
-): string[] {
+function changeMembers(name: 'patch' | 'update', json: Uint8Array, options: ChangeManyOptions): string[] {
   const change = `"${name}":${Buffer.from(json).toString('utf8')}`;
   return [change, ...givenMembers({ ttl: options.ttlSeconds, runId: options.runId })];
 }

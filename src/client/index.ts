@@ -128,9 +128,9 @@ export type {
   PatchManyOptions,
   QueryOptions,
   QueryPageOptions,
-  UpdateManyOptions,
 } from './query-types.js';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
+export type { UpdateManyOptions, UpdateOf } from './typed-update.js';
 export type { Patch, UpdateOperators } from './update-types.js';
 export type {
   Transaction,

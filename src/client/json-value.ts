@@ -1,4 +1,4 @@
-import { isDate } from 'node:util/types';
+import { isDate, isRegExp } from 'node:util/types';
 import { TextDecoder } from 'node:util';
 import { parseWithBigints, stringifyWithBigints } from '../base/bigint-json.js';
 import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
@@ -12,13 +12,17 @@ const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
  * data: JSON.stringify writes NaN, Infinity and functions in arrays as null, and Maps, Errors and typed arrays as objects.
  * Members that are undefined are left out.
  */
-export function jsonBytes(value: unknown, where: string): Uint8Array {
+export function jsonText(value: unknown, where: string): string {
   const search: Search = { above: [], hasBigint: false };
   const loss = lossIn(value, '', search);
   if (loss !== null) throw notJson(where, loss.pointer, loss.found);
   const text = search.hasBigint ? stringifyWithBigints(value) : (JSON.stringify(value) as string | undefined);
   if (text === undefined) throw notJson(where, '', found(value));
-  return Buffer.from(text, 'utf8');
+  return text;
+}
+
+export function jsonBytes(value: unknown, where: string): Uint8Array {
+  return Buffer.from(jsonText(value, where), 'utf8');
 }
 
 /** Parses what a node sent. The response may be that of a write, so the outcome of an error is unknown. */
@@ -97,7 +101,10 @@ function lossInArray(array: readonly unknown[], search: Search): Loss | null {
 function lossInObject(object: object, search: Search): Loss | null {
   const isInstance = Object.getPrototypeOf(object) !== Object.prototype;
   if (isInstance && hidesContent(object)) {
-    return { pointer: '', found: `${found(object)}: copy its content into a plain object or an array` };
+    const remedy = isRegExp(object)
+      ? `a string. In a filter, write { $regex: ${JSON.stringify(object.source)} }`
+      : 'a plain object or an array';
+    return { pointer: '', found: `${found(object)}: copy its content into ${remedy}` };
   }
   for (const name in object) {
     // An inherited getter may throw, or add a member, as those of `fs.Stats` do.
@@ -123,8 +130,8 @@ function hidesContent(object: object): boolean {
 }
 
 /** Applies `toJSON`, as JSON.stringify does: a Date becomes text. */
-function ownJson(value: unknown, name: string | number): unknown {
-  if (typeof value !== 'object' && typeof value !== 'bigint') return value;
+export function ownJson(value: unknown, name: string | number): unknown {
+  if (value === null || (typeof value !== 'object' && typeof value !== 'bigint')) return value;
   const { toJSON } = value as { readonly toJSON?: unknown };
   return typeof toJSON === 'function' ? (toJSON.call(value, String(name)) as unknown) : value;
 }

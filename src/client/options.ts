@@ -126,6 +126,17 @@ export interface WriteOptions extends CallOptions {
   readonly ifUnchangedSince?: number;
 }
 
+/** A `Temporal.Instant`. It is described by its members, so that these types compile without Temporal's. */
+export interface Instant {
+  readonly [Symbol.toStringTag]: 'Temporal.Instant';
+  readonly epochMilliseconds: number;
+}
+
+/** An object that is stored as a string, such as a Date, a URL or one of Temporal's. */
+export interface Textual {
+  toJSON(): string;
+}
+
 export interface PutOptions extends WriteOptions {
   /** Seconds until the key expires, at least 0.001. */
   readonly ttlSeconds?: number;
@@ -133,7 +144,7 @@ export interface PutOptions extends WriteOptions {
    * The time at which the key expires, instead of `ttlSeconds`; for example the `expiresAt` of an entry that you copy.
    * If that time has passed, the put succeeds and the key does not exist afterwards.
    */
-  readonly expiresAt?: Date;
+  readonly expiresAt?: Date | Instant;
 }
 
 export interface PatchOptions extends WriteOptions {
@@ -275,13 +286,13 @@ export interface LockOptions extends ElectionOptions {
 
 /** The members beside key and value mean the same as in PutOptions and PutRawOptions. */
 export type BatchOperation =
-  | { readonly put: Key; readonly value: unknown; readonly ttlSeconds?: number; readonly expiresAt?: Date }
+  | { readonly put: Key; readonly value: unknown; readonly ttlSeconds?: number; readonly expiresAt?: Date | Instant }
   | {
       readonly put: Key;
       readonly bytes: Uint8Array;
       readonly contentType?: string;
       readonly ttlSeconds?: number;
-      readonly expiresAt?: Date;
+      readonly expiresAt?: Date | Instant;
     }
   | { readonly delete: Key };
 
@@ -299,7 +310,7 @@ export type TxnCompare =
   | { readonly key: Key; readonly revision: number; readonly op?: CompareOperator }
   | { readonly key: Key; readonly exists: boolean }
   /** Holds if the value matches the filter, as in a query. A missing or raw value matches no filter. */
-  | { readonly key: Key; readonly filter: Filter<bigint | Date> | Uint8Array }
+  | { readonly key: Key; readonly filter: Filter<bigint | Textual> | Uint8Array }
   /**
    * `path` is a JSON pointer to a part of the value. A Uint8Array as the `value` is JSON text,
    * which keeps every digit.

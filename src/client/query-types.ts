@@ -1,17 +1,17 @@
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.js';
-import type { CallOptions, ConsistencyOptions, FieldsOptions, PageOptions, WatchOptions } from './options.js';
+import type { CallOptions, ConsistencyOptions, FieldsOptions, PageOptions, Textual, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
-import type { Patch, UpdateOperators } from './update-types.js';
+import type { Patch } from './update-types.js';
 
 /**
- * Conditions by path, in the syntax of MongoDB. A bigint keeps its digits. A Date stands for its
- * ISO text, as `put` stores it. `undefined`, NaN and a RegExp are a TypeError.
+ * Conditions by path, in the syntax of MongoDB. An operand is encoded as `put` encodes a value, so it may be a bigint,
+ * a Date, one of Temporal's objects, an object or an array. A condition that is `undefined` is a TypeError.
  *
  * @example
  * const filter: Filter = { status: 'open', total: { $gt: 100 }, 'address.city': { $in: ['Oslo', 'Rome'] } };
  */
-export type Filter = JsonFilter<bigint | Date>;
+export type Filter = JsonFilter<bigint | Textual>;
 
 /** What a query and an aggregate have in common. */
 export interface SelectionOptions extends CallOptions, ConsistencyOptions {
@@ -68,7 +68,7 @@ export interface AggregateOptions extends SelectionOptions {
 }
 
 export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, 'prefix' | 'index' | 'timeout'> {
-  /** A delete needs at least one condition. A patch or an update accepts `{}` for all JSON values. */
+  /** A delete needs at least one condition. A patch accepts `{}` for all JSON values. */
   readonly filter: Filter | Uint8Array;
   /** Counts the matching keys, and changes nothing. */
   readonly dryRun?: boolean;
@@ -78,7 +78,7 @@ export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, '
   readonly onProgress?: (total: FilteredWriteResult) => void;
 }
 
-interface ChangeManyOptions extends DeleteManyOptions {
+export interface ChangeManyOptions extends DeleteManyOptions {
   /** 0 removes the expiry. Default: each key keeps its expiry. */
   readonly ttlSeconds?: number;
   /**
@@ -91,11 +91,6 @@ interface ChangeManyOptions extends DeleteManyOptions {
 export interface PatchManyOptions extends ChangeManyOptions {
   /** A merge patch or a JSON patch, or its JSON text, as in `patch`. */
   readonly patch: Patch;
-}
-
-export interface UpdateManyOptions extends ChangeManyOptions {
-  /** The operators or their JSON text, as in `update`. They never create a key. */
-  readonly update: UpdateOperators | Uint8Array;
 }
 
 export interface FilteredWatchOptions extends WatchOptions {

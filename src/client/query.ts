@@ -11,8 +11,8 @@ import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } f
 import { ClientError } from './errors.js';
 import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
 import { keyedResult } from './keyed-result.js';
-import { exactJson, filterText } from './filter-text.js';
-import { parseJson } from './json-value.js';
+import { filterText } from './filter-text.js';
+import { jsonText, parseJson } from './json-value.js';
 import type { CallOptions } from './options.js';
 import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.js';
 import type { RangeItem, RawRangeItem } from './results.js';
@@ -117,7 +117,7 @@ export function selectionMembers(options: SelectionOptions, rules: RuleSet): Mem
 
 export function givenMembers(members: Readonly<Record<string, unknown>>): Members {
   const given = Object.entries(members).filter(([, value]) => value !== undefined);
-  return given.map(([name, value]) => `"${name}":${exactJson(value, `options.${name}`)}`);
+  return given.map(([name, value]) => `"${name}":${jsonText(value, `options.${name}`)}`);
 }
 
 /** Extends the client's default deadline by the query's `timeout`. */

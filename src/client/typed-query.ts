@@ -2,86 +2,114 @@
 // let the compiler check paths and operands against the type of the values. A program opts in by annotating its filter
 // or options, because programs with unchecked filters must keep compiling.
 
-import type { FilterOperand, FilterOperators } from '../base/query-json.js';
+import type { FilterCondition, FilterOperand } from '../base/query-json.js';
+import type { Textual } from './options.js';
 import type { Filter, QueryOptions } from './query-types.js';
 
-type Operand = FilterOperand | bigint | Date;
-type Scalar = Operand | undefined;
+type Scalar = FilterOperand | bigint | Textual | undefined;
 type ElementOf<Value> = Value extends readonly (infer Element)[] ? Element : Value;
 
 /** A path, and the type of the member that the path selects. */
-type Member = readonly [path: string, value: unknown];
+export type Member = readonly [path: string, value: unknown];
 type AnyMember = readonly [string, unknown];
 
 /** A recursive type has infinitely many paths, so only this many names of a path are checked. */
 type MaxCheckedDepth = 4;
 
-/** All members at any depth. A path passes through an array to the members of its elements. */
-type MembersOf<Value, Parents extends unknown[] = []> = unknown extends Value
-  ? AnyMember
-  : Value extends Scalar | readonly unknown[]
-    ? never
-    : string extends keyof Value
-      ? readonly [string, Value[keyof Value] extends Scalar ? Value[keyof Value] : unknown]
-      : Parents['length'] extends MaxCheckedDepth
-        ? AnyMember
-        : MembersNamed<Value, keyof Value, Parents>;
+/** The position of an element. `${number}` would also match two positions, as in `0.1`. */
+type Position = `${bigint}`;
 
-type MembersNamed<Value, Name extends keyof Value, Parents extends unknown[]> = Name extends string | number
-  ? readonly [`${Name}`, Value[Name]] | Nested<`${Name}`, MembersOf<ElementOf<Value[Name]>, [...Parents, Name]>>
+/**
+ * All members at any depth. A number selects an element of an array. With `Passes`, a path also passes through an
+ * array to the members of all its elements.
+ */
+export type MembersOf<Value, Passes = true, Parents extends unknown[] = []> = unknown extends Value
+  ? AnyMember
+  : Parents['length'] extends MaxCheckedDepth
+    ? Value extends Scalar
+      ? never
+      : AnyMember
+    : MembersBelow<ChildrenOf<Value> | (Passes extends true ? PassedChildren<Value> : never), Passes, Parents>;
+
+/** The members that one step selects. */
+type ChildrenOf<Value> = unknown extends Value
+  ? AnyMember
+  : Value extends Scalar
+    ? never
+    : Value extends readonly (infer Element)[]
+      ? readonly [Position, Element]
+      : string extends keyof Value
+        ? readonly [string, Value[keyof Value] extends Scalar ? Value[keyof Value] : unknown]
+        : ChildNamed<Value, keyof Value>;
+
+type ChildNamed<Value, Name extends keyof Value> = Name extends string | number
+  ? readonly [`${Name}`, Value[Name]]
+  : never;
+
+type PassedChildren<Value> = ChildrenOf<Exclude<ElementOf<Value>, readonly unknown[]>>;
+
+/** A child with its own members. The child of a record has any path. */
+type MembersBelow<Child, Passes, Parents extends unknown[]> = Child extends Member
+  ? string extends Child[0]
+    ? Child
+    : Child | Nested<Child[0], MembersOf<Child[1], Passes, [...Parents, unknown]>>
   : never;
 
 type Nested<Name extends string, Inner> = Inner extends Member ? readonly [`${Name}.${Inner[0]}`, Inner[1]] : never;
 
 /** The paths that do not consist of dotted names. */
-type UncheckedPath = `/${string}` | `$.${string}` | `$[${string}`;
+export type UncheckedPath = `/${string}` | `$.${string}` | `$[${string}`;
 
 /** The paths of a value of type `T`, such as `'address.city'`. */
-export type PathOf<T> = MembersOf<ElementOf<T>>[0] | UncheckedPath | '';
+export type PathOf<T> = MembersOf<T>[0] | UncheckedPath | '';
 
 /** A path to sort by. A leading `-` means descending. */
 export type SortOf<T> = PathOf<T> | `-${PathOf<T>}`;
 
 /** What `$gt` and its siblings accept. A bound need not be one of the member's literal values. */
-type BoundOf<Value> = Value extends number | bigint
+export type BoundOf<Value> = Value extends number | bigint
   ? number | bigint
-  : Value extends string | Date
-    ? string | Date
+  : Value extends string | Textual
+    ? string | Textual
     : never;
 
-/** A union of literals accepts only these literals. Null also matches a missing member. */
-type OperandOf<Value> =
-  | null
-  | Extract<Value, Operand>
-  | (number extends Value ? bigint : never)
-  | (string extends Value ? Date : never)
-  | (Value extends Date ? string : never);
+/** What is stored as a value of this type would be. A union of literals accepts only these literals. */
+export type Written<Value> = unknown extends Value
+  ? unknown
+  : Value extends Textual
+    ? Value | string
+    : Value extends readonly (infer Element)[]
+      ? readonly Written<Element>[]
+      : Value extends object
+        ? { readonly [Name in keyof Value]: Written<Value[Name]> }
+        : Value | (number extends Value ? bigint : never) | (string extends Value ? Textual : never);
+
+/** An array equals a whole array, or any of its elements. Null also matches a missing member. */
+type OperandOf<Value> = Written<NonNullable<Value | ElementOf<Value>>> | null;
 
 interface OperatorsOf<Value, Element = ElementOf<Value>> {
-  readonly $eq?: OperandOf<Element>;
-  readonly $ne?: OperandOf<Element>;
+  readonly $eq?: OperandOf<Value>;
+  readonly $ne?: OperandOf<Value>;
   readonly $gt?: BoundOf<Element>;
   readonly $gte?: BoundOf<Element>;
   readonly $lt?: BoundOf<Element>;
   readonly $lte?: BoundOf<Element>;
-  readonly $in?: readonly OperandOf<Element>[];
-  readonly $nin?: readonly OperandOf<Element>[];
-  readonly $all?: readonly OperandOf<Element>[];
+  readonly $in?: readonly OperandOf<Value>[];
+  readonly $nin?: readonly OperandOf<Value>[];
+  readonly $all?: readonly OperandOf<Value>[];
   readonly $size?: Value extends readonly unknown[] ? number : never;
   readonly $exists?: boolean;
-  readonly $regex?: Element extends string | Date ? string : never;
+  readonly $regex?: Element extends string | Textual ? string : never;
   readonly $not?: OperatorsOf<Value>;
   readonly $elemMatch?: Value extends readonly unknown[] ? ElementMatchOf<Element> : never;
 }
 
-type ElementMatchOf<Element> = [Element] extends [Scalar | readonly unknown[]]
+export type ElementMatchOf<Element> = [Element] extends [Scalar | readonly unknown[]]
   ? OperatorsOf<Element>
   : FilterOf<Element>;
 
 type ConditionOf<Value> =
-  unknown extends ElementOf<Value>
-    ? Operand | FilterOperators<bigint | Date>
-    : OperandOf<ElementOf<Value>> | OperatorsOf<Value>;
+  unknown extends ElementOf<Value> ? FilterCondition<bigint | Textual> : OperandOf<Value> | OperatorsOf<Value>;
 
 type ConditionsOf<Members extends Member> = { readonly [Each in Members as Each[0]]?: ConditionOf<Each[1]> };
 
@@ -94,7 +122,7 @@ type ConditionsOf<Members extends Member> = { readonly [Each in Members as Each[
 export type FilterOf<T> =
   string extends PathOf<T>
     ? Filter
-    : ConditionsOf<MembersOf<ElementOf<T>> | readonly ['', T] | readonly [UncheckedPath, unknown]> & {
+    : ConditionsOf<MembersOf<T> | readonly ['', T] | readonly [UncheckedPath, unknown]> & {
         readonly $and?: readonly FilterOf<T>[];
         readonly $or?: readonly FilterOf<T>[];
       };

@@ -27,5 +27,5 @@ export interface UpdateOperators {
   readonly $pull?: object;
 }
 
-/** A merge patch or a JSON patch, or its JSON text. */
-export type Patch = object;
+/** A merge patch or a JSON patch, or its JSON text. It has no operators, but a null removes a member of any name. */
+export type Patch = (object | ByPath<unknown>) & { readonly [Operator in keyof UpdateOperators]?: null };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import { filterText } from '../../src/client/filter-text.js';
+import { filterText, updateText } from '../../src/client/filter-text.js';
 
 test('a filter keeps the digits of a bigint and of JSON text, and has a Date as put stores it', () => {
   const filter = { id: { $in: [12345678901234567891n, null] }, at: { $gt: new Date(0) }, 'a"b': true };
@@ -21,6 +21,10 @@ test('what JSON would leave out of a filter, or change, is a TypeError that name
     [{ owner: undefined }, /^options\.filter at \/owner: .* found undefined; leave the member out/],
     [{ $or: [{ 'a/b': { $gt: undefined } }] }, / at \/\$or\/0\/a~1b\/\$gt: /],
     [{ a: { $in: Object.assign([], { length: 1 }) } }, / at \/a\/\$in\/0: .* undefined/],
+    [{ '$.a[0]': { $not: { $gt: 1, $lt: undefined } } }, / at \/\$\.a\[0\]\/\$not\/\$lt: /],
+    [{ a: { $elemMatch: { id: undefined } } }, / at \/a\/\$elemMatch\/id: /],
+    [{ a: { toJSON: () => undefined } }, / at \/a: .* undefined/],
+    [{ $and: [Object.create({ owner: 'ann' })] }, / at \/\$and\/0: .*give a plain object/],
     [{ a: Number.NaN }, /found NaN/],
     [{ a: { $lt: Infinity } }, /found Infinity/],
     [{ a: new Date(Number.NaN) }, /an invalid Date/],
@@ -34,9 +38,37 @@ test('what JSON would leave out of a filter, or change, is a TypeError that name
     [new Map([['a', 1]]), /a Map/],
     [Promise.resolve({ a: 1 }), /a Promise/],
     [Object.create({ owner: 'ann' }), /give a plain object/],
-    [itself, /more than 128 nested/],
+    [itself, /contains itself/],
   ];
   for (const [filter, message] of cases) assert.throws(() => filterText(filter), { name: 'TypeError', message });
+});
+
+test('an operand leaves out an undefined member, as a value does', () => {
+  const address = { city: 'Oslo', zip: undefined };
+  assert.equal(
+    filterText({ a: address, b: { $in: [address] } }),
+    '{"a":{"city":"Oslo"},"b":{"$in":[{"city":"Oslo"}]}}',
+  );
+  assert.equal(updateText({ $push: { a: address, b: undefined } }, 'u'), '{"$push":{"a":{"city":"Oslo"}}}');
+});
+
+test('what JSON would leave out of an update is a TypeError, if the rest would mean something else', () => {
+  const cases: [unknown, RegExp][] = [
+    [
+      { $addToSet: { tags: { $each: undefined } } },
+      /^u at \/\$addToSet\/tags\/\$each: expected an array, found undefined/,
+    ],
+    [{ $push: { tags: { $each: () => [] } } }, /expected an array, found a function/],
+    [{ $pull: { tags: undefined } }, / at \/\$pull\/tags: /],
+    [{ $pull: { items: { n: { $gt: undefined } } } }, / at \/\$pull\/items\/n\/\$gt: /],
+    [{ $pull: { items: Object.create({ id: 1 }) } }, /give a plain object/],
+    [{ $unset: { a: undefined } }, / at \/\$unset\/a: /],
+    [[{ $set: {} }], /expected an object such as/],
+    [Promise.resolve({}), /found a Promise/],
+    [undefined, /found undefined/],
+  ];
+  for (const [update, message] of cases)
+    assert.throws(() => updateText(update as never, 'u'), { name: 'TypeError', message });
 });
 
 test('JSON text that is more than one filter is refused, as it would add members to the request', () => {

@@ -31,6 +31,11 @@ test('a mistaken argument is refused with its remedy, and nothing is written', a
     [() => client.range(untyped('a')).next(), /expected an object/],
     [() => client.range(untyped({ start: 'a' })).next(), /one of .*startKey/],
     [() => client.range(untyped({ filter: { a: 1 } })).next(), /call query/],
+    [() => client.deleteRange(untyped({ prefix: 'a', filter: {} })), /call deleteMany/],
+    [() => client.update('a', { $inc: { n: 1 } }, untyped({ filter: {} })), /call txn with \{ key, filter \}/],
+    [() => client.delete('a', untyped({ filter: {} })), /call txn with \{ key, filter \}/],
+    [() => client.patch('a', { n: 1 }, untyped({ upsert: false })), /only update has this option/],
+    [() => client.patchMany(untyped({ prefix: '', filter: {}, update: {} })), /use update or updateMany/],
   ];
   for (const [call, remedy] of mistakes) await assert.rejects(call, remedy, String(call));
   assert.equal((await client.count()).count, 0);

@@ -48,6 +48,24 @@ const TYPED = `
     return entry?.value.age;
   }`;
 
+/** Only this program is compiled with Temporal's types. */
+const WITH_TEMPORAL = `
+  import type { CairnClient, Filter, FilterOf } from 'cairn-kv';
+  type Booking = { at: Temporal.Instant; day: Temporal.PlainDate; createdAt: string; total: number };
+  const [now, day] = [Temporal.Now.instant(), Temporal.Now.plainDateISO()];
+  export const untyped: Filter = { at: { $gte: now }, day };
+  export const typed: FilterOf<Booking> = { at: { $gte: now, $lt: '2040' }, day: { $in: [day] }, createdAt: now };
+  // @ts-expect-error An instant is stored as a string, which has no members.
+  export const inside: FilterOf<Booking> = { 'at.epochMilliseconds': 1 };
+  // @ts-expect-error A number is not compared with a time.
+  export const number: FilterOf<Booking> = { total: { $gt: now } };
+  export const calls = (cairn: CairnClient) => [
+    cairn.update<Booking>('a', { $set: { day }, $max: { at: now } }),
+    cairn.put('a', 1, { expiresAt: now }),
+    // @ts-expect-error A day is not an instant.
+    cairn.put('a', 1, { expiresAt: day }),
+  ];`;
+
 /** The first TypeScript program of a page, which a reader copies. */
 function firstProgramOf(page: string): string {
   const program = /```ts\n(.*?)```/s.exec(fs.readFileSync(path.join(root, page), 'utf8'))?.[1] ?? '';
@@ -101,6 +119,7 @@ test('the package of the client alone installs offline, runs with import, requir
   }
 
   for (const name of ['typed.mts', 'typed.cts', 'typed.ts']) fs.writeFileSync(path.join(folder, name), TYPED);
+  fs.writeFileSync(path.join(folder, 'temporal.mts'), WITH_TEMPORAL);
   const pages = ['README.md', 'docs/guides/client.md', 'docs/guides/transactions.md'];
   for (const [i, page] of pages.entries()) fs.writeFileSync(path.join(folder, `page${i}.mts`), firstProgramOf(page));
   const tsc = path.join(root, 'node_modules/typescript/lib/tsc.js');
@@ -108,6 +127,7 @@ test('the package of the client alone installs offline, runs with import, requir
   for (const options of [
     ['--module', 'nodenext', 'typed.mts', 'typed.cts', ...pages.map((_, i) => `page${i}.mts`)],
     ['--module', 'esnext', '--moduleResolution', 'bundler', 'typed.ts'],
+    ['--module', 'nodenext', '--lib', 'es2022,esnext.temporal', 'temporal.mts'],
   ]) {
     await run(process.execPath, [tsc, '--noEmit', '--strict', '--target', 'es2022', ...types, ...options], inFolder);
   }

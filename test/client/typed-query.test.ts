@@ -34,6 +34,9 @@ const valid: FilterOf<Order>[] = [
   { 'payment.kind': { $in: ['card', 'cash'] }, 'payment.digits': '1234' },
   { 'stock.tea': { $gt: 0 }, 'byShop.oslo.sold': 3, notes: 1, 'notes.any.path': 'x' },
   { 'replaces.replaces.replaces.replaces.replaces.total': 1, '/a.b': 1 },
+  { 'tags.0': 'gift', 'items.1.sku': { $in: ['tea'] }, 'items.0': { sku: 'tea', count: 1n } },
+  { address: { city: 'Oslo' }, tags: ['a', 'b'], items: { $all: [{ sku: 'tea', count: 1 }], $ne: [] } },
+  { address: { $nin: [{ city: 'Oslo' }, null] }, tags: { $in: ['a', ['a', 'b']] }, notes: { any: [1] } },
   { $or: [{ status: 'open' }, { $and: [{ total: 1 }] }] },
 ];
 
@@ -50,20 +53,24 @@ export const invalid: FilterOf<Order>[] = [
   { total: { $regex: '^1' } },
   // @ts-expect-error Only an array has a size.
   { createdAt: { $size: 1 } },
-  // @ts-expect-error An object is not an operand.
-  { address: { city: 'Oslo' } },
+  // @ts-expect-error The object has no such member.
+  { address: { ctiy: 'Oslo' } },
+  // @ts-expect-error An element is compared as a whole, so it needs all its members.
+  { items: { sku: 'tea' } },
+  // @ts-expect-error An element has no such member.
+  { 'items.0.price': 1 },
   // @ts-expect-error An element has no such member.
   { items: { $elemMatch: { price: 1 } } },
-  // @ts-expect-error A number in a dotted path is not a position.
-  { 'tags.0': 'gift' },
+  // @ts-expect-error The element is a string.
+  { 'tags.0': 1 },
   // @ts-expect-error The values of the record are numbers.
   { 'stock.tea': 'many' },
 ];
 
 const query: QueryOf<Order> = {
   prefix: '',
-  sort: ['-total', 'address.city'],
-  fields: ['items.sku', '$.tags[0]'],
+  sort: ['-items.count', 'tags.0', 'address.city'],
+  fields: ['items.sku', 'items.0.count', '$.tags[0]'],
   limit: 1,
 };
 
@@ -72,10 +79,20 @@ export const invalidQueries: QueryOf<Order>[] = [
   { prefix: '', sort: ['-totl'] },
   // @ts-expect-error The field is misspelled.
   { prefix: '', fields: ['adress'] },
+  // @ts-expect-error The member is not an array.
+  { prefix: '', fields: ['total.0'] },
 ];
 
 const counter: FilterOf<number> = { '': { $gt: 1 } };
 const untyped: FilterOf<unknown> = { any: 1, $or: [{ path: 2 }] };
+
+export const wholeOperands = (order: Order): Filter[] => [
+  { order, list: [order], literal: { a: { b: 1 } }, other: { $ne: order, $in: [order, [1]] } },
+  // @ts-expect-error The operator is misspelled.
+  { total: { $gtt: 1 } },
+  // @ts-expect-error The operand is not a list.
+  { total: { $in: 1 } },
+];
 
 export const optionsOfCalls: QueryOptions[] = [query, { prefix: '', filter: { stauts: 'paid' } }];
 export const optionsOfGenericCode = <T>(options: QueryOf<T>): QueryOptions => options;

@@ -19,6 +19,10 @@ export function typedPatches<T extends object>(cairn: CairnClient, room: Room, s
     cairn.update('a', update),
     cairn.update('a', { $set: some, $inc: { 'stats.joins': 1, big: 1n }, $unset: { note: '' } }),
     cairn.patchMany({ prefix: 'a', filter: {}, patch: some }),
+    // @ts-expect-error A patch has no operators.
+    cairn.patch('a', { title: 'Hi', $inc: { n: 1 } }),
+    // @ts-expect-error A patch has no operators.
+    cairn.txn({ success: [{ patch: 'a', changes: update }] }),
     // @ts-expect-error The operator is misspelled.
     cairn.update('a', { $incr: { n: 1 } }),
     // @ts-expect-error The second operator is misspelled.
@@ -51,6 +55,33 @@ test('a node of protocol 1.17 gets no update, no append and no filter, which it 
   assert.equal(requests.length, 0);
   await scheduler.run(client.patch('a', { $ref: 'a', $set: null }));
   await scheduler.run(client.txn({ compare: [{ key: 'a', exists: true }], success: [{ patch: 'a', changes: {} }] }));
+});
+
+test('a patch refuses operators before it is sent, in every way to send it', async () => {
+  const { client, scheduler, requests } = new ScriptedCluster();
+  const body: object = { name: 'Ann', $inc: { credits: 100 } };
+  for (const patch of [body, { toJSON: () => body }, Buffer.from('{"\\u0024inc":{"credits":100}}')]) {
+    for (const call of [
+      () => client.patch('a', patch),
+      () => client.patchMany({ prefix: 'a', filter: {}, patch }),
+      () => client.txn({ success: [{ patch: 'a', changes: patch }] }),
+      () => client.transaction((tx) => tx.patch('a', patch)),
+    ] as (() => Promise<unknown>)[]) {
+      await assert.rejects(scheduler.run(call()), { name: 'InvalidRequestError', message: /\$inc.*use update/ });
+    }
+  }
+  assert.equal(requests.length, 0);
+});
+
+test('a node of protocol 1.18 gets updates of single keys, but none by a filter', async () => {
+  const cluster = new ScriptedCluster();
+  const { client, scheduler } = cluster;
+  cluster.versionMinor = 18;
+  const update = { $set: { n: 1 } };
+  await scheduler.run(client.update('a', update));
+  await scheduler.run(client.transaction((tx) => tx.update('a', update)));
+  const refusal = { code: 'not_implemented', message: /too old for updateMany/ };
+  await assert.rejects(scheduler.run(client.updateMany({ prefix: 'a', filter: {}, update })), refusal);
 });
 
 test('an append goes to the leader of its counter', async () => {

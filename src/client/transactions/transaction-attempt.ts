@@ -20,6 +20,7 @@ import {
   listOf,
   namedItem,
   parsed,
+  epochMsOf,
   patchFields,
   updateFields,
 } from '../fields.js';
@@ -284,7 +285,7 @@ export class TransactionAttempt implements Transaction {
   #put(key: Key, content: Pick<RawEntry, 'bytes' | 'contentType'>, options: TransactionPutOptions): void {
     const { expiresAt, ttlSeconds } = options;
     const put = this.#writableKey(key);
-    const expiry = expiresAt && { expiresAt: new Date(expiresAt) };
+    const expiry = expiresAt && { expiresAt: new Date(epochMsOf(expiresAt)) };
     const entry = { ...content, revision: 0, ...expiry };
     this.#replace(put, { operation: { put, ...content, ...options, ...expiry }, entry, ttlSeconds });
   }

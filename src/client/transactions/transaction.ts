@@ -8,7 +8,8 @@ import type {
   UpdateOptions,
 } from '../options.js';
 import type { Entry, RangeItem, RawEntry } from '../results.js';
-import type { Patch, UpdateOperators } from '../update-types.js';
+import type { UpdateOf } from '../typed-update.js';
+import type { Patch } from '../update-types.js';
 
 /**
  * The argument of the function passed to `cairn.transaction`. All reads show one snapshot, together with the
@@ -36,7 +37,7 @@ export interface Transaction {
   /** Buffers a patch, which the node applies at the commit. It causes no conflict unless the function reads the key. */
   patch(key: Key, patch: Patch, options?: TransactionPatchOptions): void;
   /** Buffers an update with operators, like `patch`. */
-  update(key: Key, operators: UpdateOperators | Uint8Array, options?: TransactionUpdateOptions): void;
+  update<T = unknown>(key: Key, operators: NoInfer<UpdateOf<T>> | Uint8Array, options?: TransactionUpdateOptions): void;
   /** Buffers an increment, like `patch`. To learn the new number, `get` the key afterwards. */
   increment(key: Key, options?: TransactionIncrementOptions): void;
   delete(key: Key): void;

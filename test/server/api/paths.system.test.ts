@@ -166,7 +166,10 @@ test('each spelling of another store gets the same refusal in every call, also w
 test('a restore creates an index with a refused spelling on the same member', async (t) => {
   const { cairn, http } = await start(t);
   await cairn.put('a', { 'total desc': 1, 'a,b': [2] });
-  const [index] = await missingIndexes([{ name: 'old', prefix: '', fields: ['total desc', 'a,b[]'] }], { http, timeoutMs: 10_000 });
+  const [index] = await missingIndexes([{ name: 'old', prefix: '', fields: ['total desc', 'a,b[]'] }], {
+    http,
+    timeoutMs: 10_000,
+  });
   assert.deepEqual(index!.fields, ['/total desc', '/a,b[]']);
   await cairn.createIndex('old', { prefix: '', fields: index!.fields });
 });

@@ -1,5 +1,6 @@
 import { compareBytes } from '../../../base/bytes.js';
 import { ClientError, ConflictError } from '../../../client/errors.js';
+import { epochMsOf } from '../../../client/fields.js';
 import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
 import type { PastValue } from '../../../streams/backup/format/file-reader.js';
 import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
@@ -127,7 +128,8 @@ export class ConditionalWrites implements BatchWriter {
 
 /** Compares content type, expiry and bytes. The revisions may differ. */
 export function isSameValue(a: Omit<Put, 'put'> | null, b: Omit<Put, 'put'>): boolean {
-  return a !== null && a.expiresAt?.getTime() === b.expiresAt?.getTime() && isSameContent(a, b);
+  const endOf = ({ expiresAt }: Omit<Put, 'put'>): number | undefined => expiresAt && epochMsOf(expiresAt);
+  return a !== null && endOf(a) === endOf(b) && isSameContent(a, b);
 }
 
 export function isSameContent(a: Omit<Put, 'put'>, b: Omit<Put, 'put'>): boolean {

@@ -1,5 +1,5 @@
 import { revisionOf, type Moment } from '../../input/moment-option.js';
-import type { CairnClient, PutRawOptions, RawEntry } from '../../../client/index.js';
+import type { CairnClient, RawEntry } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
@@ -56,7 +56,7 @@ async function putAgain(
   if (current !== null && ttl === undefined && isSameValue(old, current)) {
     return { revision: current.revision, message: `has ${then} already; nothing was written` };
   }
-  const put: PutRawOptions = {
+  const put = {
     contentType: old.contentType,
     ...expiryOf(old, ttl),
     ifRevision: current?.revision ?? 0,
@@ -85,7 +85,7 @@ async function remove(
 }
 
 /** Without `ttl` the value keeps the expiry that it had. */
-function expiryOf({ expiresAt }: RawEntry, ttl: number | undefined): Pick<PutRawOptions, 'ttlSeconds' | 'expiresAt'> {
+function expiryOf({ expiresAt }: RawEntry, ttl: number | undefined): { ttlSeconds?: number; expiresAt?: Date } {
   if (ttl !== undefined) return ttl === 0 ? {} : { ttlSeconds: ttl };
   if (expiresAt === undefined) return {};
   if (expiresAt.getTime() > Date.now()) return { expiresAt };

@@ -1,6 +1,7 @@
 // An import skips an item that has expired, so an old export leaves alone a key that was renewed since. But the later
 // item of a key wins: if an earlier item has written the key, the expired item must delete it.
 
+import { epochMsOf } from '../../../../client/fields.js';
 import { UsageError } from '../../../exit-code.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { PlainLine } from '../plain-line.js';
@@ -76,7 +77,7 @@ export class ExpiredItems {
 function isExpired(item: Item, nowMs: number): boolean {
   if (item instanceof PlainLine) return false;
   const { operation } = item;
-  return 'put' in operation && operation.expiresAt !== undefined && operation.expiresAt.getTime() <= nowMs;
+  return 'put' in operation && operation.expiresAt !== undefined && epochMsOf(operation.expiresAt) <= nowMs;
 }
 
 /** For a plain line, this copies no key. */

@@ -1,0 +1,62 @@
+// An update with a misspelled path adds a member, and reports no error. These types let the compiler check the paths
+// and operands of an update against the type of the values, as typed-query.ts does for filters.
+//
+// The interfaces declare their variance with `in out`. Without that, the compiler runs out of memory when it derives the
+// variance for a generic function that passes an update on.
+
+import type { ChangeManyOptions } from './query-types.js';
+import type { BoundOf, ElementMatchOf, FilterOf, Member, MembersOf, UncheckedPath, Written } from './typed-query.js';
+import type { UpdateOperators } from './update-types.js';
+
+type ElementIn<Value> = unknown extends Value ? unknown : Value extends readonly (infer Element)[] ? Element : never;
+
+/** One element, or several in `$each`. Never, if the member is not an array. */
+type AdditionOf<Element, Modifiers = object> = [Element] extends [never]
+  ? never
+  : Written<Element> | ({ readonly $each: readonly Written<Element>[] } & Modifiers);
+
+/** What each operator accepts for a member of this type. */
+interface OperandsOf<in out Value, in out Element = ElementIn<Value>> {
+  readonly $set: Written<Value> | undefined;
+  readonly $unset: unknown;
+  readonly $inc: unknown extends Value ? number | bigint : BoundOf<Extract<Value, number | bigint>>;
+  readonly $min: unknown extends Value ? unknown : BoundOf<Value>;
+  readonly $push: AdditionOf<Element, { readonly $slice?: number }>;
+  readonly $addToSet: AdditionOf<Element>;
+  readonly $pull: [Element] extends [never] ? never : Written<Element> | ElementMatchOf<Element>;
+}
+
+type ByPath<Members extends Member, Operator extends keyof OperandsOf<unknown>> = {
+  readonly [Each in Members as Each[0]]?: OperandsOf<Each[1]>[Operator];
+};
+
+/** A path of an update selects one member, so it does not pass through an array. */
+interface OperatorsOf<
+  in out T,
+  in out Members extends Member = MembersOf<T, false> | readonly [UncheckedPath, unknown],
+> {
+  readonly $set?: ByPath<Members, '$set'> | Partial<T & object>;
+  readonly $setOnInsert?: ByPath<Members, '$set'> | Partial<T & object>;
+  readonly $unset?: ByPath<Members, '$unset'>;
+  readonly $inc?: ByPath<Members, '$inc'>;
+  readonly $min?: ByPath<Members, '$min'>;
+  readonly $max?: ByPath<Members, '$min'>;
+  readonly $push?: ByPath<Members, '$push'>;
+  readonly $addToSet?: ByPath<Members, '$addToSet'>;
+  readonly $pull?: ByPath<Members, '$pull'>;
+}
+
+/**
+ * An update whose paths and operands must fit values of type `T`. `update<T>` takes it, and so does `txn`.
+ *
+ * @example
+ * const pay: UpdateOf<Order> = { $set: { status: 'paid' }, $inc: { 'items.0.count': 1 } };
+ */
+export type UpdateOf<T> = unknown extends T ? UpdateOperators : OperatorsOf<T>;
+
+export interface UpdateManyOptions<in out T = unknown> extends Omit<ChangeManyOptions, 'filter'> {
+  /** `{}` selects all JSON values. */
+  readonly filter: FilterOf<T> | Uint8Array;
+  /** The operators or their JSON text, as in `update`. They never create a key. */
+  readonly update: UpdateOf<T> | Uint8Array;
+}
