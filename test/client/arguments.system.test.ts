@@ -25,7 +25,9 @@ test('whatever a method is given, its promise is rejected and nothing else happe
   assert.equal(service.tryGet(Buffer.from('a'), 0, 1), 'absent', 'nothing was stored');
   const told = reports.filter(
     ({ error }) =>
-      !/expected .*found|is required|cannot be combined|transaction is empty|thrown by the argument/.test(error),
+      !/expected .*found|not a valid path|is required|cannot be combined|transaction is empty|thrown by the argument/.test(
+        error,
+      ),
   );
   assert.deepEqual([...new Set(told.map(({ error }) => error))], ['UnavailableError: the client was closed']);
 });
