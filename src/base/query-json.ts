@@ -102,4 +102,6 @@ export interface IndexJson extends IndexDefinitionJson {
   readonly state: 'building' | 'ready';
   readonly readyPartitions: number;
   readonly partitions: number;
+  /** Present while an index from before cluster version 22 is converted. The index serves queries meanwhile. */
+  readonly convertedPartitions?: number;
 }

@@ -96,7 +96,10 @@ function itemsProblem({ items, isWhole }: Answer, request: QueryJson, all: reado
 function sorted(rows: readonly LiveRow[], sort: readonly string[]): LiveRow[] {
   const signs = sort.map((path) => (path.startsWith('-') ? -1 : 1));
   const ranked = (signs.at(-1) === -1 ? rows.toReversed() : rows).map((row) => {
-    return { row, fields: sort.map((path) => modelSortValue(row.payload, path.replace(/^-/, ''))) };
+    return {
+      row,
+      fields: sort.map((path) => modelSortValue(row.payload, path.replace(/^-/, ''), path.startsWith('-'))),
+    };
   });
   ranked.sort((a, b) => signs.map((sign, i) => sign * modelCompare(a.fields[i]!, b.fields[i]!)).find(Boolean) ?? 0);
   return ranked.map(({ row }) => row);

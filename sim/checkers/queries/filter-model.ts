@@ -12,8 +12,9 @@ type Value = { readonly text: string } & (
   | { readonly type: 'number'; readonly number: Decimal }
   | { readonly type: 'string'; readonly string: string }
   | { readonly type: 'array'; readonly items: readonly Value[] }
-  | { readonly type: 'object'; readonly members: ReadonlyMap<string | number, Value> }
+  | { readonly type: 'object'; readonly members: ReadonlyMap<string | number, Value>; readonly list: readonly Member[] }
 );
+type Member = readonly [name: string, value: Value];
 
 const NULL: Value = { type: 'null', text: 'null' };
 const RANKS = { null: 0, false: 1, true: 2, number: 3, string: 4, array: 5, object: 5 };
@@ -25,13 +26,19 @@ export function modelMatches(filter: string | object, value: string): boolean {
 
 /** Compares two JSON texts as `sort` does, or only their first `length` bytes or digits. */
 export function modelCompare(a: string, b: string, length = Infinity): number {
-  return compare(parse(a), parse(b), length);
+  return compare(ordered(parse(a)), ordered(parse(b)), length);
+}
+
+/** Compares times like other strings. */
+export function modelCompareText(a: string, b: string): number {
+  return compare(parse(a), parse(b), Infinity);
 }
 
 /** The JSON text by which a value sorts. */
-export function modelSortValue(value: string, path: string): string {
-  const { values, hasArray } = modelValues(value, path);
-  return hasArray ? '[]' : (values[0] ?? 'null');
+export function modelSortValue(value: string, path: string, isDescending: boolean): string {
+  const { values, isMissing } = modelValues(value, path);
+  const sorted = [...values, ...(isMissing ? ['null'] : [])].sort((a, b) => modelCompare(a, b));
+  return sorted.at(isDescending ? -1 : 0) ?? 'null';
 }
 
 /** The JSON texts at a path. An array at its end counts as its elements. */
@@ -61,9 +68,9 @@ function parse(text: string): Value {
     while (tokens[next]![0] !== ']' && tokens[next]![0] !== '}') items.push(value());
     const whole = text.slice(index, tokens[next++]!.index + 1);
     if (token === '[') return { type: 'array', items, text: whole };
-    const members = new Map<string, Value>();
-    for (let i = 0; i < items.length; i += 2) members.set(JSON.parse(items[i]!.text) as string, items[i + 1]!);
-    return { type: 'object', members, text: whole };
+    const list: Member[] = [];
+    for (let i = 0; i < items.length; i += 2) list.push([JSON.parse(items[i]!.text) as string, items[i + 1]!]);
+    return { type: 'object', members: new Map(list), list, text: whole };
   };
   return value();
 }
@@ -127,7 +134,9 @@ function matches(filter: Value, value: Value, isElement = false): boolean {
     const isHidden = isElement && value.type === 'array' && !/^(?:0|[1-9]\d{0,9})$/.test(String(steps[0]));
     const ends = follow(isHidden ? parse('{}') : value, steps);
     const values = ends.flatMap((end) => elementsOrSelf(end ?? NULL));
-    return operand.type === 'object' ? allHold(operand, ends, values) : holds('$eq', operand, ends, values);
+    return /^\$\w/.test(membersOf(operand)[0]?.[0] ?? '')
+      ? allHold(operand, ends, values)
+      : holds('$eq', operand, ends, values);
   });
 }
 
@@ -142,14 +151,18 @@ function holds(
   ends: readonly (Value | undefined)[],
   values: readonly Value[],
 ): boolean {
+  // A bound that is not a time is compared with the text of a time.
+  const placed = (value: Value): Value => (ordered(operand) === operand ? value : ordered(value));
   const orders = (): number[] =>
-    values.filter(({ type }) => type === operand.type).map((value) => compare(value, operand, Infinity));
+    values
+      .filter(({ type }) => type === operand.type)
+      .map((value) => compare(placed(value), placed(operand), Infinity));
   const isFound = (item: Value): boolean => holds('$eq', item, ends, values);
   const arrays = ends.flatMap((end) => (end?.type === 'array' ? [end.items] : []));
   const list = elementsOrSelf(operand);
   switch (operator) {
     case '$eq':
-      return orders().includes(0);
+      return [...values, ...ends].some((value) => value !== undefined && isEqual(value, operand));
     case '$ne':
       return !isFound(operand);
     case '$gt':
@@ -190,6 +203,33 @@ function elementMatches(operand: Value, element: Value): boolean {
   const first = membersOf(operand)[0]?.[0] ?? '';
   if (/^\$\w/.test(first) && first !== '$and' && first !== '$or') return allHold(operand, [element], [element]);
   return (element.type === 'object' || element.type === 'array') && matches(operand, element, true);
+}
+
+function isEqual(a: Value, b: Value): boolean {
+  if (a.type === 'array' && b.type === 'array')
+    return a.items.length === b.items.length && a.items.every((item, i) => isEqual(item, b.items[i]!));
+  if (a.type !== 'object' || b.type !== 'object') return a.type === b.type && compare(a, b, Infinity) === 0;
+  const isSameMember = ([name, value]: Member, other: Member | undefined): boolean =>
+    other?.[0] === name && isEqual(value, other[1]);
+  const byName = (list: readonly Member[]): Member[] => list.toSorted(([x], [y]) => (x < y ? -1 : x > y ? 1 : 0));
+  const others = byName(b.list);
+  return a.list.length === others.length && byName(a.list).every((member, i) => isSameMember(member, others[i]));
+}
+
+const TIME =
+  /^(\d{4}-\d\d-\d\d)[Tt ]((?:[01]\d|2[0-3]):[0-5]\d):([0-5]\d|60)(?:\.(\d+))?([Zz]|[-+](?:[01]\d|2[0-3]):[0-5]\d)$/;
+
+/** Returns a string that is in the order of a time's instant, and any other value as it is. */
+function ordered(value: Value): Value {
+  const parts = value.type === 'string' && value.string.length <= 64 ? TIME.exec(value.string) : null;
+  if (parts === null) return value;
+  const [, date, minute, second, fraction = '', zone] = parts;
+  if (new Date(date!).toJSON()?.startsWith(date!) !== true) return value;
+  const utc = new Date(`${date}T${minute}${zone!.toUpperCase()}`).toISOString().slice(0, -7);
+  const more = fraction.slice(3).replace(/0+$/, '');
+  const start = utc.replace('+010000', ':000').replace('-000001', '/999');
+  const string = `${start}${second}.${fraction.padEnd(3, '0').slice(0, 3)}Z${more && `\u{10ffff}${more}`}`;
+  return { type: 'string', string, text: value.text };
 }
 
 function compare(a: Value, b: Value, length: number): number {

@@ -1,7 +1,7 @@
 // The groups of an aggregate, slowly: all values are kept, and all numbers are BigInt.
 import type { ComputeJson } from '../../../src/base/query-json.js';
 import type { AggregateJson } from './request-json.js';
-import { modelCompare, modelValues } from './filter-model.js';
+import { modelCompare, modelCompareText, modelValues } from './filter-model.js';
 
 /** `units` × 10^`exponent`, with no zero at the end of `units`. */
 export interface Exact {
@@ -26,7 +26,11 @@ export function modelGroups(request: Omit<AggregateJson, 'prefix'> | string, val
     }
   }
   const texts = [...groups.values()]
-    .sort((a, b) => a.by.map((text, i) => compare(text, b.by[i]!)).find((order) => order !== 0) ?? 0)
+    .sort(
+      (a, b) =>
+        a.by.map((text, i) => modelCompare(text, b.by[i]!)).find((order) => order !== 0) ??
+        Buffer.compare(Buffer.from(a.by.join('\n')), Buffer.from(b.by.join('\n'))),
+    )
     .map(({ by, members }) => {
       const results = Object.entries(compute).map(([name, each]) => `${JSON.stringify(name)}:${result(each, members)}`);
       return `{"by":[${by.join()}],"count":${members.length},"values":{${results.join()}}}`;
@@ -140,7 +144,7 @@ function normal(units: bigint, exponent: number): Exact {
   return units % 10n === 0n ? normal(units / 10n, exponent + 1) : { units, exponent };
 }
 
-const compare = (a: string, b: string): number => modelCompare(a, b);
+const compare = (a: string, b: string): number => modelCompare(a, b) || modelCompareText(a, b);
 const isNumber = (text: string): boolean => /^[-\d]/.test(text);
 const ten = (power: number): bigint => 10n ** BigInt(power);
 export const absolute = (units: bigint): bigint => (units < 0n ? -units : units);

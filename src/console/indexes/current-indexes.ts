@@ -13,6 +13,7 @@ export const { error: indexesError, follow: followIndexes, refresh: readIndexesA
 export const currentIndexes = computed(() => list.value.value?.items ?? null);
 
 function pauseMs(error: unknown): number {
-  const isBuilding = currentIndexes.peek()?.some(({ state }) => state === 'building') === true;
+  const isBuilding =
+    currentIndexes.peek()?.some((index) => index.state === 'building' || 'convertedPartitions' in index) === true;
   return isBuilding && error === null ? WHILE_BUILDING_MS : EVERY_MS;
 }

@@ -3,11 +3,13 @@ import type { IndexJson } from '../../base/query-json.js';
 import { count } from '../parts/text.js';
 
 export function IndexState({ index }: { readonly index: IndexJson }): JSX.Element {
-  const { name, state, readyPartitions, partitions } = index;
-  if (state === 'ready') return <span class="label good">ready</span>;
+  const { name, state, partitions, convertedPartitions } = index;
+  const isConverting = convertedPartitions !== undefined;
+  if (state === 'ready' && !isConverting) return <span class="label good">ready</span>;
+  const readyPartitions = convertedPartitions ?? index.readyPartitions;
   return (
     <span class="build">
-      <span class="label moving">building</span>
+      <span class="label moving">{isConverting ? 'converting' : 'building'}</span>
       <progress value={readyPartitions} max={partitions} aria-label={`Build of ${name}`} />
       <span class="count">
         {readyPartitions} of {count(partitions, 'partition')}

@@ -1,12 +1,13 @@
-import { compareBytes } from '../../base/bytes.js';
-import { invalidRequest } from '../../base/errors.js';
+import { invalidRequest, type CairnError } from '../../base/errors.js';
 import { compareNumbers } from '../../encoding/json/decimal.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
-import { zonedTimeOf } from '../../encoding/json/filter/time-offset.js';
+import { foreignTimeOf } from '../../encoding/json/filter/foreign-time.js';
+import { compareStrings } from '../../encoding/json/filter/strings.js';
+import { compareToTime, OrderedText } from '../../encoding/json/filter/time.js';
 import { findValue } from '../../encoding/json/find.js';
 import { JsonText } from '../../encoding/json/json-text.js';
-import { parsePointer, shortened } from '../../encoding/json/pointer.js';
+import { parsePointer } from '../../encoding/json/pointer.js';
 import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
 import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
 import { copyValue, type FoundContent } from './content.js';
@@ -23,7 +24,7 @@ export function compareSpecOf({ target }: Compare): OperationSpec<Compare, Compa
 const KEY_COMPARE: OperationSpec<KeyCompare, CompareFields> = {
   rights: needsRead,
   bytes: (compare) => compare.key.bytes.length + (compare.target === 'value' ? compare.value.length : 0),
-  validate: (compare) => keyProblem(compare.key) ?? (compare.target === 'value' ? pathProblem(compare.path) : null),
+  validate: (compare) => keyProblem(compare.key) ?? (compare.target === 'value' ? valueProblem(compare) : null),
   readsValue: ({ target }) => target === 'value',
   own(compare) {
     const key = copyKey(compare.key);
@@ -38,7 +39,7 @@ const KEY_COMPARE: OperationSpec<KeyCompare, CompareFields> = {
   },
 };
 
-/** Whether a comparison holds for what was found under its key; null for an absent key. Throws `invalid_request`. */
+/** Whether a comparison holds for what was found under its key; null for an absent key. */
 export function holds(compare: KeyCompare, found: FoundContent | null): boolean {
   switch (compare.target) {
     case 'exists':
@@ -61,22 +62,19 @@ function valueHolds(found: TextValue, operator: CompareOperator, wanted: TextVal
   const [a, i, b, j] = [found.text, found.value, wanted.text, wanted.value];
   if (a.isNumber(i) && b.isNumber(j)) return isOrdered(compareNumbers(a.source(i), b.source(j)), operator);
   if (!a.isString(i) || !b.isString(j)) return false;
-  return stringHolds(a.string(i), operator, b.string(j));
+  const time = OrderedText.ofTime(b.string(j));
+  const [start, end] = [a.start(i), a.end(i)];
+  const order =
+    time === null
+      ? compareStrings(a.bytes, start, end, b.bytes, b.start(j), b.end(j))
+      : compareToTime(a.bytes, start, end, time);
+  return isOrdered(order, operator);
 }
 
-/**
- * Two times with different offsets are refused only if their text gives the wrong answer. A program that writes local
- * times would otherwise fail for good when daylight saving time begins.
- */
-function stringHolds(found: string, operator: CompareOperator, wanted: string): boolean {
-  const answer = isOrdered(compareBytes(Buffer.from(found), Buffer.from(wanted)), operator);
-  const [stored, given] = [zonedTimeOf(found), zonedTimeOf(wanted)];
-  if (stored === null || given === null || (given.offset !== null && given.offset === stored.offset)) return answer;
-  if (answer === isOrdered(Date.parse(stored.utc) - Date.parse(given.utc), operator)) return answer;
-  throw invalidRequest(
-    `the time ${JSON.stringify(shortened(wanted))} and the stored time would be in the wrong order, because strings ` +
-      `are compared as text. Store and compare times in ISO 8601 and UTC, such as ${JSON.stringify(shortened(given.utc))}`,
-  );
+function valueProblem({ path, operator, value }: KeyCompare & { readonly target: 'value' }): CairnError | null {
+  const bound = operator === '=' || operator === '!=' ? null : new JsonText(value, 0);
+  const problem = bound?.isString(0) === true ? foreignTimeOf(bound.string(0)) : null;
+  return problem === null ? pathProblem(path) : invalidRequest(problem);
 }
 
 /** `difference` is negative, 0 or positive, like the result of a comparator. */

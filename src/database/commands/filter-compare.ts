@@ -1,7 +1,7 @@
 // The comparison "this key's value matches a filter".
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
+import { conditionsOf } from '../../encoding/json/filter/filter.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
@@ -44,7 +44,7 @@ export function filterCountProblem(compares: readonly Compare[]): CairnError | n
 export function matchesFilter(compare: FilterCompare, found: FoundContent | null, effort: Effort): boolean {
   if (found === null || found.contentType !== '') return false;
   const filter = parseFilterText(compare.filter);
-  effort.compare(found.value.length * pathsOfFilter(filter).length);
+  effort.compare(found.value.length * conditionsOf(filter).length);
   try {
     return new Matcher(filter).matches(found.value, 0, found.value.length);
   } catch (error) {

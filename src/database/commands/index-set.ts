@@ -13,6 +13,8 @@ const NONE: readonly Index[] = [];
 export class IndexSet {
   /** They are in the order of their definitions. */
   readonly all: readonly Index[];
+  /** How many times an entry may have the usual number of rows. During a conversion, each index exists twice. */
+  readonly copies: 1 | 2;
   readonly #byId: ReadonlyMap<number, Index>;
   /** The longest prefix comes first. */
   readonly #covers: readonly Cover[];
@@ -20,6 +22,7 @@ export class IndexSet {
   /** Takes unchanged indexes from `before`, as they are compiled. */
   constructor(definitions: readonly IndexDefinition[] = [], before?: IndexSet) {
     this.all = definitions.map((each) => before?.find(each.id) ?? new Index(each));
+    this.copies = new Set(this.all.map(({ ordersTimes }) => ordersTimes)).size > 1 ? 2 : 1;
     this.#byId = new Map(this.all.map((index) => [index.id, index]));
     const byId = this.all.toSorted((a, b) => a.id - b.id);
     this.#covers = byId

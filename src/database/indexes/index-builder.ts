@@ -58,18 +58,14 @@ export class IndexBuilder {
     return stats;
   }
 
-  start(): void {
-    this.#options.known.onChanged = () => this.#wakeAll();
-    this.#wakeAll();
-  }
-
   close(): void {
     this.#isClosed = true;
     for (const work of this.#running.values()) work.stop();
     this.#pacer.close();
   }
 
-  #wakeAll(): void {
+  /** Call this at the start, and whenever the schema set changes. */
+  wake(): void {
     const { known, host } = this.#options;
     if (!known.hasHadIndexes) return;
     if (!this.#isWatching) for (const group of host.groups) this.#watch(group);

@@ -3,29 +3,38 @@ import type { LogFields } from '../../base/logger.js';
 import type { IndexJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import type { Setting } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
 import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 import { indexNotFound, meaningOf, parseIndexDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
 import { withCatalogFence, type CatalogFence } from '../schemas/catalog-fence.js';
 import { ChangeLog } from '../schemas/change-log.js';
-import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
+import { indexNamed, withIndex, withoutIndex } from '../schemas/schema-set.js';
 import type { Writer } from '../writes/writer.js';
+import { indexesInService, isTextIndex, ordersTimesFrom, successorOf } from './conversion.js';
 import { IndexBuilder, type BuilderStats, type IndexBuilderOptions } from './index-builder.js';
+import { IndexConverter, type IndexConverterOptions } from './index-converter.js';
 import { ReplicaIndexes } from './replica-indexes.js';
 import { INDEX_PROGRESS, type ProgressRequest, type ProgressResponse } from './requests.js';
 
 export type IndexTuning = Pick<IndexBuilderOptions, 'stepKeys'>;
 
-export interface IndexesOptions extends Omit<IndexBuilderOptions, 'replicas'> {
-  readonly setting: Setting<SchemaSet>;
+export interface IndexesOptions
+  extends
+    Omit<IndexBuilderOptions, 'replicas'>,
+    Pick<IndexConverterOptions, 'setting' | 'features' | 'historyWindowMs'> {
   readonly writer: Writer;
 }
 
 export interface IndexStats extends BuilderStats {
   /** The index rows that the leaders of this node have appended, deletions included. */
   readonly rowsWritten: number;
+}
+
+/** The partitions in which an index is ready, and the revision from which it is whole in all of them. */
+interface Progress {
+  readonly partitions: Set<number>;
+  wholeFrom: Revision;
 }
 
 /** The timeout for a node to report its progress. Slower nodes are left out. */
@@ -36,29 +45,46 @@ export class Indexes {
   readonly #options: IndexesOptions;
   readonly #replicas: ReplicaIndexes;
   readonly #builder: IndexBuilder;
+  readonly #converter: IndexConverter;
   readonly #endpoint: RpcEndpoint<ProgressRequest, ProgressResponse>;
 
   constructor(options: IndexesOptions) {
     this.#options = options;
     this.#replicas = new ReplicaIndexes(options.engine, options.known);
     this.#builder = new IndexBuilder({ ...options, replicas: this.#replicas });
+    this.#converter = new IndexConverter(options, (ids) => this.#wholeFrom(ids));
     this.#endpoint = new RpcEndpoint(options, INDEX_PROGRESS, ASK_MS, ({ ids }) => this.#progressHere(ids));
   }
 
-  /** Resumes the builds and removals of the partitions that this node leads. */
+  /** Resumes the builds and removals of the partitions that this node leads, and a conversion. */
   start(): void {
-    this.#builder.start();
+    const wake = (): void => {
+      this.#builder.wake();
+      this.#converter.wake();
+    };
+    this.#options.known.onChanged = wake;
+    wake();
   }
 
   close(): void {
     this.#builder.close();
+    this.#converter.close();
   }
 
   get stats(): IndexStats {
     return { ...this.#builder.stats, rowsWritten: this.#options.writer.indexRowsWritten };
   }
 
-  /** The newest indexes that this node has heard of, by name. */
+  /** The read timestamp from which queries order times, as far as this node has heard. */
+  get ordersTimesFrom(): Revision {
+    return ordersTimesFrom(this.#options.setting.current, this.#hasVersion);
+  }
+
+  get #hasVersion(): boolean {
+    return this.#options.features.has('ordered-times');
+  }
+
+  /** The newest indexes that this node has heard of. During a conversion, two have the same name. */
   get known(): readonly Index[] {
     return this.#options.known.indexes.all;
   }
@@ -96,7 +122,7 @@ export class Indexes {
     let stored: IndexDefinition | undefined;
     await withCatalogFence(fence, null, (check) =>
       setting.update((current, lostEpoch) => {
-        const next = withIndex(current, wanted);
+        const next = withIndex(current, wanted, this.#hasVersion);
         if (next !== null) check(current, lostEpoch);
         log.attempt(next !== null, lostEpoch);
         stored = indexNamed(next ?? current, name);
@@ -126,7 +152,7 @@ export class Indexes {
 
   /** All indexes, by name. */
   async list(): Promise<IndexJson[]> {
-    return this.#withProgress((await this.#options.setting.read())?.indexes ?? []);
+    return this.#withProgress(indexesInService(await this.#options.setting.read()));
   }
 
   /** Deletes a definition, and leaves its rows to the background. */
@@ -146,19 +172,44 @@ export class Indexes {
     return { name, deleted: true };
   }
 
+  async #withProgress(definitions: readonly IndexDefinition[]): Promise<IndexJson[]> {
+    const { host, setting } = this.#options;
+    const partitions = host.groups.length;
+    const successors = definitions.map((each) => successorOf(setting.current, each));
+    const progress = await this.#progressOf([...definitions, ...successors].flatMap((each) => each?.id ?? []));
+    const readyIn = (index: IndexDefinition | undefined): number =>
+      index ? progress.get(index.id)!.partitions.size : 0;
+    return definitions.map((definition, i) => {
+      const { name, prefix, fields } = definition;
+      const readyPartitions = readyIn(definition);
+      const state = readyPartitions === partitions ? 'ready' : 'building';
+      const conversion = isTextIndex(definition) && this.#hasVersion && { convertedPartitions: readyIn(successors[i]) };
+      return { name, prefix, fields, state, readyPartitions, partitions, ...conversion };
+    });
+  }
+
+  async #wholeFrom(ids: readonly number[]): Promise<Map<number, Revision>> {
+    const { length } = this.#options.host.groups;
+    const whole = [...(await this.#progressOf(ids))].filter(([, { partitions }]) => partitions.size === length);
+    return new Map(whole.map(([id, { wholeFrom }]) => [id, wholeFrom]));
+  }
+
   /**
    * A partition is ready if any of its replicas says so, because only committed entries are applied.
    * So other nodes are asked only about what is not ready here, and only until all is known.
    */
-  async #withProgress(definitions: readonly IndexDefinition[]): Promise<IndexJson[]> {
+  async #progressOf(wanted: readonly number[]): Promise<Map<number, Progress>> {
     const { host, others } = this.#options;
-    const partitions = host.groups.length;
-    const ready = new Map(definitions.map(({ id }) => [id, new Set<number>()]));
-    const unready = (): number[] => [...ready].flatMap(([id, { size }]) => (size < partitions ? [id] : []));
+    const all = new Map<number, Progress>(wanted.map((id) => [id, { partitions: new Set(), wholeFrom: 0 }]));
+    const unready = (): number[] => [...all.keys()].filter((id) => all.get(id)!.partitions.size < host.groups.length);
     const ask = async (nodeId: string): Promise<void> => {
       const ids = unready();
-      const response = await this.#endpoint.call(nodeId, { kind: 'progress', ids });
-      ids.forEach((id, i) => response.ready[i]?.forEach((partition) => ready.get(id)!.add(partition)));
+      const { ready, wholeFrom } = await this.#endpoint.call(nodeId, { kind: 'progress', ids });
+      for (const [i, id] of ids.entries()) {
+        const progress = all.get(id)!;
+        for (const partition of ready[i] ?? []) progress.partitions.add(partition);
+        progress.wholeFrom = Math.max(progress.wholeFrom, wholeFrom?.[i] ?? 0);
+      }
     };
     await ask(this.#options.nodeId);
     if (unready().length > 0) {
@@ -170,22 +221,20 @@ export class Indexes {
         Promise.all(answers).then(() => resolve(), reject);
       });
     }
-    return definitions.map(({ id, name, prefix, fields }) => {
-      const readyPartitions = ready.get(id)!.size;
-      const state = readyPartitions === partitions ? 'ready' : 'building';
-      return { name, prefix, fields, state, readyPartitions, partitions };
-    });
+    return all;
   }
 
   async #progressHere(ids: readonly number[]): Promise<ProgressResponse> {
     const groups = this.#options.host.groups.filter(({ isPresent }) => isPresent);
     const ready: number[][] = [];
+    const wholeFrom: Revision[] = [];
     for (const id of ids) {
       const revisions = await Promise.all(
         groups.map((group) => unlessDamaged([group], this.#replicas.readyAt(group, id), Infinity)),
       );
       ready.push(groups.flatMap(({ partition }, i) => (revisions[i] === Infinity ? [] : [partition])));
+      wholeFrom.push(Math.max(0, ...revisions.filter(Number.isFinite)));
     }
-    return { ready };
+    return { ready, wholeFrom };
   }
 }

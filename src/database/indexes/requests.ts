@@ -11,13 +11,15 @@ export interface ProgressRequest {
 export interface ProgressResponse {
   /** The partitions for each id of the request. */
   readonly ready: readonly (readonly number[])[];
+  /** For each id, the revision from which the index is whole in all these partitions. Absent before release 0.13.0. */
+  readonly wholeFrom?: readonly number[];
 }
 
 export const INDEX_PROGRESS: Rpc<ProgressRequest, ProgressResponse> = jsonRpc(
   peerWire.Rpc.INDEX_PROGRESS,
   'indexes',
   { progress: ({ ids }) => isNumbers(ids) },
-  ({ ready }) => Array.isArray(ready) && ready.every(isNumbers),
+  ({ ready, wholeFrom = [] }) => Array.isArray(ready) && ready.every(isNumbers) && isNumbers(wholeFrom),
 );
 
 function isNumbers(list: unknown): boolean {

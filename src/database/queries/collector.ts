@@ -9,6 +9,7 @@ import {
   isCut,
   MAX_ORDER_KEY_BYTES,
   MIN_CUT_KEY_BYTES,
+  sortValueOf,
   uncutKey,
   writeSortKey,
 } from '../../encoding/json/filter/order-key.js';
@@ -69,7 +70,7 @@ interface Matching {
 function matchingOf(request: QueryRequest, order: Order): Matching {
   const reader = new PathReader();
   const sortFields = order.map(({ path }) => reader.add(path));
-  return { matcher: new Matcher(request.filter, reader), sortFields };
+  return { matcher: new Matcher(request.filter, reader, request.ordersTimes === true), sortFields };
 }
 
 export class PageCollector implements Collects {
@@ -141,12 +142,14 @@ export class PageCollector implements Collects {
   /** Completes the rank of the value that was matched last. Returns false if the page certainly does not admit it. */
   #writeFields(sortFields: readonly PathValues[]): boolean {
     const rank = this.#rank;
+    const ordersTimes = this.#request.ordersTimes === true;
     rank.fieldsLength = 0;
     for (let i = 0; i < sortFields.length; i++) {
       const { isDescending, isExact } = this.#order[i]!;
       const values = sortFields[i]!;
       const start = rank.fieldsLength;
-      const end = (rank.fieldsLength = writeSortKey(values, rank.fields, start));
+      const value = sortValueOf(values, isDescending);
+      const end = (rank.fieldsLength = writeSortKey(values, value, rank.fields, start, ordersTimes));
       const mayBeCut = isExact === true && end - start > MIN_CUT_KEY_BYTES;
       // The length identifies a cut string without a search for its end.
       const needsUncutKey = mayBeCut && (end - start === MAX_ORDER_KEY_BYTES || isCut(rank.fields, start));
@@ -154,7 +157,7 @@ export class PageCollector implements Collects {
       if (!needsUncutKey) continue;
       // The cut key excludes most values, which saves copying them.
       if (!this.items.admits(rank)) return false;
-      const key = uncutKey(values.bytes, values.start(0), values.end(0));
+      const key = uncutKey(values.bytes, values.start(value), values.end(value));
       if (isDescending) invert(key, 0, key.length);
       rank.appendUncut(key, sortFields.length - i - 1);
     }
@@ -181,7 +184,7 @@ export class GroupCollector implements Collects {
   constructor(request: AggregateRequest) {
     const reader = new PathReader();
     this.#groups = new Accumulator(request, reader);
-    this.#matcher = new Matcher(request.filter, reader);
+    this.#matcher = new Matcher(request.filter, reader, request.ordersTimes === true);
   }
 
   get count(): number {

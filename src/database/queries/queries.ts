@@ -1,10 +1,10 @@
 import { CairnError } from '../../base/errors.js';
 import { LinkedList } from '../../base/linked-list.js';
 import type { Features } from '../../base/versions.js';
+import { requireFilterFeatures } from '../../encoding/json/filter/filter.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
-import type { PointQueryOptions } from './index-reads/point-query.js';
 import { beforePosition, hasPosition, projectedPage } from './late-projection.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
@@ -15,9 +15,8 @@ import { StepServer, type StepLimits } from './step-server.js';
 export interface QueriesOptions
   extends
     Omit<PageReadOptions, 'stats' | 'host' | 'gate'>,
-    Pick<PointQueryOptions, 'indexes' | 'gate'>,
+    Pick<QueryRunOptions, 'indexes' | 'gate' | 'features'>,
     TimestampPinsOptions {
-  readonly features: Features;
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 
@@ -58,6 +57,7 @@ export class Queries {
         request.fields,
       );
     }
+    requireFilterFeatures(this.#features, request.filter);
     const run = new QueryRun(this.#options, this.#features.has('exact-sorts') ? request : withCutSort(request), client);
     const admitted = this.queue.tryAcquire() ? null : this.#waitForPermit(request, client);
     const answer = run.answer(admitted);

@@ -17,7 +17,7 @@ import { equalRanges, readUint32, readUint53, writeUint32, writeUint53 } from '.
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { Revision } from '../../base/times.js';
-import { ascendingKey, isCut } from '../../encoding/json/filter/order-key.js';
+import { ascendingKey, invert, isCut, keyOfInstant } from '../../encoding/json/filter/order-key.js';
 import { parseStoredPath } from '../../encoding/json/filter/path.js';
 import { MAX_SORT_PATHS, type QueryRequest } from '../../encoding/json/query/request.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
@@ -29,10 +29,14 @@ export interface QueryCursor {
   readonly order: Order;
   /** The last rank of the previous page. */
   readonly after: Rank;
+  /** That of the request of the previous page. */
+  readonly ordersTimes?: true;
 }
 
 /** The cursors of range reads have versions 1 and 3. */
-const VERSION = 2;
+const TEXT_VERSION = 2;
+/** The rank has times as instants. */
+const VERSION = 5;
 const WRAPPER_VERSION = 4;
 const WRAPPER_BYTES = 5;
 const REVISION_AT = 5;
@@ -42,7 +46,7 @@ export function encodeQueryCursor({ revision, order, after }: QueryCursor, reque
   const paths = request.sort.length > 0 || order.length === 0 ? '' : JSON.stringify(order.map(signedPath));
   const fieldsAt = ORDER_AT + Buffer.byteLength(paths) + 4;
   const token = Buffer.allocUnsafe(fieldsAt + after.fields.length + after.key.length);
-  token[0] = VERSION;
+  token[0] = request.ordersTimes ? VERSION : TEXT_VERSION;
   writeUint53(token, REVISION_AT, revision);
   writeUint32(token, ORDER_AT - 4, token.write(paths, ORDER_AT));
   writeUint32(token, fieldsAt - 4, after.fields.length);
@@ -77,8 +81,9 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
       request,
       'the previous page was sorted in another order, before the cluster upgrade; start at the first page',
     );
+  const position = { order, after, ...(token[0] === VERSION && { ordersTimes: true as const }) };
   if (request.usesAfter) {
-    if (order.length === request.sort.length) return { revision: 0, order, after };
+    if (order.length === request.sort.length) return { revision: 0, ...position };
     throw invalidCursor(request, 'the previous page was not in key order; request the first page with "after": null');
   }
   if (request.at !== null && request.at !== revision) {
@@ -87,7 +92,22 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
       `"at" is ${request.at}, but the previous page was read at revision ${revision}; omit "at" when you pass a cursor`,
     );
   }
-  return { revision, order, after };
+  return { revision, ...position };
+}
+
+/** Returns the rank that the last item of the previous page has if times are ordered as instants. */
+export function rankAmongInstants({ order, after, ordersTimes }: QueryCursor): Rank {
+  if (ordersTimes) return after;
+  const keys: Uint8Array[] = [];
+  let at = 0;
+  for (const { isDescending } of order) {
+    const key = ascendingKey(after.fields, at, isDescending);
+    if (isCut(key)) break;
+    at += key.length;
+    keys.push(keyOfInstant(key));
+    if (isDescending) invert(keys.at(-1)!, 0, keys.at(-1)!.length);
+  }
+  return { fields: new Uint8Array(Buffer.concat([...keys, after.fields.subarray(at)])), key: after.key };
 }
 
 /** Returns the cursor without its wrapper. */
@@ -95,7 +115,11 @@ function verifiedToken(text: string, request: QueryRequest): Buffer {
   const bytes = Buffer.from(text, 'base64url');
   const isWrapped = bytes[0] === WRAPPER_VERSION;
   const token = isWrapped ? bytes.subarray(WRAPPER_BYTES) : bytes;
-  if (token.length < ORDER_AT || token[0] !== VERSION || bytes.toString('base64url') !== text)
+  if (
+    token.length < ORDER_AT ||
+    (token[0] !== VERSION && token[0] !== TEXT_VERSION) ||
+    bytes.toString('base64url') !== text
+  )
     throw notACursor(request);
   const isPosition = isWrapped && request.usesAfter;
   const fitsSort = !isWrapped || readUint32(bytes, 1) === wrapperChecksumOf(bytes, request);

@@ -5,12 +5,16 @@ import { partitionOfRange } from '../../base/placement.js';
 import type { Principal } from '../../base/principal.js';
 import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
+import { requireFeature, type Features } from '../../base/versions.js';
+import { timeBoundsOf } from '../../encoding/json/filter/filter.js';
+import { partsOfSpelling } from '../../encoding/json/filter/time.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import { DiskError } from '../../ports/disk.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Indexes } from '../indexes/indexes.js';
 import { readAt, type TimestampPins } from '../reads/timestamp-pins.js';
 import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
 import { AdaptiveRead } from './adaptive-read.js';
@@ -20,13 +24,21 @@ import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js
 import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.js';
 import { planJsonOf, type Plan, type Planning } from './plan.js';
 import { pointPlanOf } from './planner/point-plan.js';
-import { decodeQueryCursor, encodeQueryCursor, wrapQueryCursor, type QueryCursor } from './query-cursor.js';
+import {
+  decodeQueryCursor,
+  encodeQueryCursor,
+  rankAmongInstants,
+  wrapQueryCursor,
+  type QueryCursor,
+} from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
 import { CancellableSlice, type QuerySlices } from './query-slices.js';
 import type { Order, Rank } from './rank.js';
 import { SizeCollector } from './size-collector.js';
 
-export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<PointQueryOptions, 'indexes' | 'gate'> {
+export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<PointQueryOptions, 'gate'> {
+  readonly indexes: Pick<Indexes, 'known' | 'isWhole' | 'ordersTimesFrom'>;
+  readonly features: Features;
   readonly timestamps: TimestampPins;
   readonly slices: QuerySlices;
   readonly allPartitions: readonly number[];
@@ -42,7 +54,8 @@ export class QueryRun implements RunningQuery {
   readonly user: Principal | undefined;
   readonly slice: TimeSlice;
   readonly #options: QueryRunOptions;
-  readonly #request: AnyRequest;
+  /** It gets `ordersTimes` when the read timestamp is known. */
+  #request: AnyRequest;
   readonly #client: QueryOptions;
   readonly #cursor: QueryCursor | null;
   readonly #range: KeyRange;
@@ -79,6 +92,7 @@ export class QueryRun implements RunningQuery {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {
         if (admitted !== null) await admitted;
+        if (this.#ordersTimesAt(timestamp.revision)) this.#request = { ...this.#request, ordersTimes: true };
         const pointQuery = (this.#pointQuery = this.#pointQueryAt(timestamp));
         const page = pointQuery === null ? null : await pointQuery.read();
         const answer = page === null ? await this.#answerAt(timestamp) : this.#pointAnswer(page, timestamp.revision);
@@ -146,6 +160,21 @@ export class QueryRun implements RunningQuery {
       reservation?.release();
       pin.release();
     }
+  }
+
+  /** All pages of a snapshot have the order of its first page (rule one-order-of-times). Throws `not_implemented`. */
+  #ordersTimesAt(revision: Revision): boolean {
+    const { indexes, features } = this.#options;
+    const cursor = this.#cursor;
+    if (cursor?.ordersTimes === undefined) {
+      if (cursor !== null && cursor.revision > 0) return false;
+      if (revision >= indexes.ordersTimesFrom) return true;
+      // Text would be hours off for a bound with an offset, so such a query does without the text indexes.
+      if (timeBoundsOf(this.#request.filter).every(({ spelling }) => partsOfSpelling(spelling).offsetMinutes === 0))
+        return false;
+    }
+    requireFeature(features, 'ordered-times', cursor?.ordersTimes ? 'this cursor' : 'a bound with an offset');
+    return true;
   }
 
   /** Returns null if the request needs the planner. */
@@ -218,7 +247,8 @@ export class QueryRun implements RunningQuery {
   /** The rank after which the page begins. */
   #after(): Rank | null {
     const key = this.#client.keyOrder?.afterKey;
-    return key ? { fields: new Uint8Array(0), key } : (this.#cursor?.after ?? null);
+    if (key) return { fields: new Uint8Array(0), key };
+    return this.#cursor && (this.#request.ordersTimes ? rankAmongInstants(this.#cursor) : this.#cursor.after);
   }
 
   async #answerBy(plan: Plan, timestamp: PinnedTimestamp): Promise<Uint8Array> {

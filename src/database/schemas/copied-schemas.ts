@@ -2,6 +2,7 @@
 // rows, and after a forced promotion two sources may have used one id for different definitions.
 // So an index keeps its id, and its rows, for as long as its name and definition stay.
 import { isIndexDefinition, meaningOf, type NewIndex } from '../index-catalog/index-definitions.js';
+import { indexesInService, kindOfNewIndex } from '../indexes/conversion.js';
 import { isPrefixSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
 
 /** What a source tells its mirrors. */
@@ -14,25 +15,27 @@ export interface CopiedSchemas {
 const MAX_VERSION = 2 ** 29;
 
 export function exportSchemas(set: SchemaSet | null): CopiedSchemas {
-  const indexes = (set?.indexes ?? []).map(({ name, prefix, fields }) => ({ name, prefix, fields }));
+  const indexes = indexesInService(set).map(({ name, prefix, fields }) => ({ name, prefix, fields }));
   return { schemas: set?.schemas ?? [], indexes };
 }
 
-/** Returns a mirror's set after it adopts `copied`, or null if nothing changes. */
-export function adoptSchemas(current: SchemaSet | null, copied: CopiedSchemas): SchemaSet | null {
+/** Returns a mirror's set after it adopts `copied`, or null if nothing changes. `hasVersion` is as in `withIndex`. */
+export function adoptSchemas(current: SchemaSet | null, copied: CopiedSchemas, hasVersion: boolean): SchemaSet | null {
   if (JSON.stringify(exportSchemas(current)) === JSON.stringify(copied)) return null;
   const before = current?.epoch ?? 0;
   // A partition builds the indexes whose ids lie above the epoch that it had adopted.
   let lastId = before;
-  const indexes = copied.indexes.map(({ name, prefix, fields }) => {
-    const known = current?.indexes?.find((each) => each.name === name);
-    const isSame = known !== undefined && meaningOf(known) === meaningOf({ prefix, fields });
-    return { name, prefix, fields, id: isSame ? known.id : ++lastId };
+  const indexes = copied.indexes.flatMap(({ name, prefix, fields }) => {
+    const meaning = meaningOf({ prefix, fields });
+    // During a conversion, these are a text index and its successor.
+    const known = current?.indexes?.filter((each) => each.name === name && meaningOf(each) === meaning) ?? [];
+    if (known.length > 0) return known.map((each) => ({ ...each, fields }));
+    return { name, prefix, fields, id: ++lastId, ...kindOfNewIndex(current, hasVersion) };
   });
   // Users see the source's versions, and these must continue rising after a promotion.
   const epoch = Math.max(before + 1, lastId, ...copied.schemas.map(({ version }) => version));
   const hasHadIndexes = indexes.length > 0 || current?.indexes !== undefined;
-  return { epoch, schemas: copied.schemas, ...(hasHadIndexes && { indexes }) };
+  return { ...current, epoch, schemas: copied.schemas, ...(hasHadIndexes && { indexes }) };
 }
 
 /** Checks parsed JSON, and may throw instead of returning false. */

@@ -6,6 +6,7 @@ import type { Condition } from '../commands/condition.js';
 import { requireCondition } from '../commands/definition-condition.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
+import { indexesInService, kindOfNewIndex, type IndexSwitch } from '../indexes/conversion.js';
 import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
 
 /** In `warn` mode, values that violate the schema are stored and counted. */
@@ -30,8 +31,10 @@ export interface SchemaSet {
   readonly epoch: number;
   /** The schemas are sorted by prefix. */
   readonly schemas: readonly PrefixSchema[];
-  /** They are sorted by name. The member is absent until the first index is created. */
+  /** The indexes of each kind are sorted by name. The member is absent until the first index is created. */
   readonly indexes?: readonly IndexDefinition[];
+  /** Present from the switch of a conversion until its end. */
+  readonly switched?: IndexSwitch;
 }
 
 export const MAX_SCHEMA_PREFIX_BYTES = 1024;
@@ -103,21 +106,27 @@ export function withoutSchema(set: SchemaSet | null, prefix: string): SchemaSet 
 }
 
 export function indexNamed(set: SchemaSet | null, name: string): IndexDefinition | undefined {
-  return set?.indexes?.find((each) => each.name === name);
+  return indexesInService(set).find((each) => each.name === name);
 }
 
-/** Returns null if the set has this index. Throws `index_refused` and `too_large`. */
-export function withIndex(set: SchemaSet | null, wanted: NewIndex): SchemaSet | null {
+/**
+ * Returns null if the set has this index. `hasVersion` is true from cluster version 22 on. Throws `index_refused` and
+ * `too_large`.
+ */
+export function withIndex(set: SchemaSet | null, wanted: NewIndex, hasVersion: boolean): SchemaSet | null {
   const before = set ?? NO_SCHEMAS;
   const epoch = before.epoch + 1;
-  const indexes = withDefinition(before.indexes ?? [], { ...wanted, id: epoch });
-  return indexes === null ? null : { ...before, epoch, indexes };
+  const inService = indexesInService(set);
+  const indexes = withDefinition(inService, { ...wanted, id: epoch, ...kindOfNewIndex(set, hasVersion) });
+  const hidden = before.indexes?.filter((each) => !inService.includes(each)) ?? [];
+  return indexes === null ? null : { ...before, epoch, indexes: [...indexes, ...hidden] };
 }
 
-/** Returns null if no index has this id. */
+/** Returns null if no index has this id. A text index and its successor are removed together. */
 export function withoutIndex(set: SchemaSet | null, id: number): SchemaSet | null {
-  if (set?.indexes?.some((each) => each.id === id) !== true) return null;
-  return { ...set, epoch: set.epoch + 1, indexes: set.indexes.filter((each) => each.id !== id) };
+  const name = set?.indexes?.find((each) => each.id === id)?.name;
+  if (set?.indexes === undefined || name === undefined) return null;
+  return { ...set, epoch: set.epoch + 1, indexes: set.indexes.filter((each) => each.name !== name) };
 }
 
 export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
@@ -131,9 +140,10 @@ export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
   backup: { members: (set) => backupMembers(set ?? NO_SCHEMAS) },
 });
 
-function backupMembers({ schemas, indexes = [] }: SchemaSet): object {
+function backupMembers(set: SchemaSet): object {
+  const indexes = indexesInService(set);
   const members = {
-    schemas: schemas.map(({ prefix, mode, schema, schemaVersion }) => ({
+    schemas: set.schemas.map(({ prefix, mode, schema, schemaVersion }) => ({
       prefix,
       mode,
       schema,

@@ -14,6 +14,8 @@ import { createHash } from 'node:crypto';
 import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.js';
 import type { FilteredWriteStepJson } from '../../base/filtered-write-json.js';
 import type { Revision } from '../../base/times.js';
+import { timeBoundsOf } from '../../encoding/json/filter/filter.js';
+import { Matcher } from '../../encoding/json/filter/matcher.js';
 import type { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
@@ -173,7 +175,13 @@ export class FilteredWriteStep {
       endMs ??= clock.monotonicMs() + DRY_PATCH_MS;
       return clock.monotonicMs() >= endMs;
     };
-    return parseMatchPage(json, (text, value) => this.#patchFailure(text, value), isOverBudget);
+    // Until the indexes are converted, a query compares times as text (rule filtered-writes-match).
+    const matcher = timeBoundsOf(query.filter).length > 0 ? new Matcher(query.filter) : null;
+    const check = (text: JsonText, value: number): Pick<Match, 'patchFailure' | 'isSpared'> =>
+      matcher?.matches(text.bytes, text.start(value), text.end(value)) === false
+        ? { isSpared: true }
+        : { patchFailure: this.#patchFailure(text, value) };
+    return parseMatchPage(json, check, isOverBudget);
   }
 
   #patchFailure(text: JsonText, value: number): string | undefined {

@@ -13,6 +13,8 @@ export interface Match {
   readonly number: number;
   /** Why the patch cannot be applied to this version. */
   readonly patchFailure?: string | undefined;
+  /** True if the query has compared times as text, and the value does not match by its instant. */
+  readonly isSpared?: true;
 }
 
 export interface MatchPage {
@@ -21,11 +23,10 @@ export interface MatchPage {
   readonly hasMore: boolean;
 }
 
-/** Returns the `patchFailure` of a value. */
-type PatchCheck = (text: JsonText, value: number) => string | undefined;
+type ValueCheck = (text: JsonText, value: number) => Pick<Match, 'patchFailure' | 'isSpared'>;
 
 /** The page ends early if `isOverBudget` returns true after a match. */
-export function parseMatchPage(json: Uint8Array, check: PatchCheck, isOverBudget: () => boolean): MatchPage {
+export function parseMatchPage(json: Uint8Array, check: ValueCheck, isOverBudget: () => boolean): MatchPage {
   const text = new JsonText(json);
   const items = text.children(memberOf(text, 0, 'items')!);
   const matches: Match[] = [];
@@ -40,11 +41,11 @@ export function parseMatchPage(json: Uint8Array, check: PatchCheck, isOverBudget
   };
 }
 
-function matchOf(text: JsonText, item: number, number: number, check: PatchCheck): Match {
+function matchOf(text: JsonText, item: number, number: number, check: ValueCheck): Match {
   const base64 = memberOf(text, item, 'keyBase64');
   const key = Buffer.from(text.string(base64 ?? memberOf(text, item, 'key')!), base64 === null ? 'utf8' : 'base64');
   const revision = Number(text.source(memberOf(text, item, 'revision')!));
-  return { key, revision, number, patchFailure: check(text, memberOf(text, item, 'value')!) };
+  return { key, revision, number, ...check(text, memberOf(text, item, 'value')!) };
 }
 
 function memberOf(text: JsonText, object: number, wanted: string): number | null {

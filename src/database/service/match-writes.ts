@@ -77,8 +77,9 @@ export class MatchWrites {
     return this.errors.find(isUncertain);
   }
 
-  /** Returns true if the key needs a write. Otherwise it counts the key as skipped or failed. */
+  /** Returns true if the key needs a write. Otherwise it counts a matching key as skipped or failed. */
   admit(match: Match): boolean {
+    if (match.isSpared) return false;
     if (match.revision > (this.#request.unchangedSince ?? Infinity)) this.#count(match, 'skipped');
     else if (match.patchFailure === undefined) return true;
     else this.#count(match, new CairnError('patch_failed', match.patchFailure));

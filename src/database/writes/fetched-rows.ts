@@ -118,7 +118,7 @@ export class FetchedRows {
         const found = await engine.read(spaceOf(wanted.replicaId, USER_DATA), bytes, hash, LATEST);
         const value = new FetchedValue(wanted, read, found?.record ?? null);
         this.#byName.set(keyName(bytes), value);
-        rowCount += value.gone.count;
+        rowCount += value.gone.limitedCount / wanted.set.copies;
         rowBytes += value.gone.start(value.gone.count);
       }
     };

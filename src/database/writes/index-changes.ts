@@ -5,7 +5,7 @@
 
 import { copyBytes } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
-import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
+import { indexRowPayload, IndexRows, isSpelledRow, type Index } from '../commands/index-rows.js';
 import { IndexSet } from '../commands/index-set.js';
 import type { Key } from '../commands/key.js';
 import type { IndexUpkeep, ValueToStore } from '../commands/state.js';
@@ -60,7 +60,7 @@ export class IndexChanges implements IndexUpkeep {
 
   /** Sets the limits of the evaluation that follows. */
   limit(maxRows: number, maxEntryBytes: number): void {
-    this.maxRows = maxRows;
+    this.maxRows = maxRows * this.#set.copies;
     this.#maxEntryBytes = maxEntryBytes;
   }
 
@@ -144,12 +144,18 @@ export class IndexChanges implements IndexUpkeep {
 
   #delete(rows: RowWriter, bytes: Uint8Array, start: number, end: number, own: Revision): void {
     rows.deleteDerived(INDEXES, bytes, start, end, own);
-    this.rowCount++;
+    this.#count(bytes, start);
   }
 
   #put(rows: RowWriter, from: IndexRows, row: number, key: Key, expiresAt: Revision, own: Revision): void {
     rows.putDerived(INDEXES, from.bytes, from.start(row), from.end(row), indexRowPayload(key.bytes), expiresAt, own);
+    this.#count(from.bytes, from.start(row));
+  }
+
+  /** A spelled row only repeats a displaced row, and does not count against the limit. */
+  #count(row: Uint8Array, start: number): void {
     this.rowCount++;
+    if (isSpelledRow(row, start)) this.maxRows++;
   }
 
   #newRows(indexes: readonly Index[], key: Key, json: Uint8Array | null): IndexRows {

@@ -27,6 +27,7 @@ import {
 import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, feedUserOf } from './rights.js';
 import { claimFolder } from './sinks/file-sender.js';
 import { parseSink } from './sinks/sink-spec.js';
+import { requireFilterFeatures } from '../../encoding/json/filter/filter.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
@@ -133,7 +134,7 @@ export class FeedEdits {
       const missing = prefix === undefined ? 'prefix (an empty prefix selects all keys)' : 'sink';
       throw invalidRequest(`the new feed "${name}" needs a ${missing}`);
     }
-    if (filter !== null) parseFilterText(filter);
+    if (filter !== null) requireFilterFeatures(this.#context.features, parseFilterText(filter));
     const refusal = by && prefixRefusal(by, { prefix });
     if (refusal !== null) throw refusal;
     const { spec: sink, newSecret: secret } = this.#parseSink(request.sink, null);

@@ -19,6 +19,7 @@ import { areClockSteps, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import { PLAIN } from '../../base/key-id.js';
 import { parseJsonText } from '../../base/parse-json.js';
+import { featuresOf } from '../../base/versions.js';
 import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
 import { versionOf } from '../../replication/cluster/members/cluster-map.js';
 import type { Membership } from '../../replication/cluster/members/membership.js';
@@ -155,7 +156,10 @@ export class CopiedSettings {
       return adoptAccess(current, withRangeRules(copied), clusterId, newKey);
     });
     const schemas = withAllIndexes(copy);
-    await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, schemas) : null));
+    await settings.copy(SCHEMA_SET, (current) => {
+      const hasVersion = featuresOf(this.clusterVersionHere ?? 0).has('ordered-times');
+      return isCurrent() ? adoptSchemas(current, schemas, hasVersion) : null;
+    });
     const { clockSteps: steps } = copy;
     if (steps !== undefined) {
       await settings.copy(CLOCK_STEPS, (current) =>

@@ -14,7 +14,8 @@ function rowsOf(fields: string[], text: string, key = 'k'): string[] {
   return Array.from({ length: rows.count }, (_, i) => hex(rows.bytes.subarray(rows.start(i), rows.end(i))));
 }
 
-const regular = (...fields: Operand[]): string => `0000010201${hex(...fields.map(operandKey))}6b`;
+const regular = (...fields: Operand[]): string =>
+  `0000010201${hex(...fields.map((field) => operandKey(field, false)))}6b`;
 const IRREGULAR = '00000102006b';
 const ONE = { number: '1' };
 

@@ -28,16 +28,16 @@ test('a wrong definition is refused with the place of the fault', () => {
 
 function setOf(prefixes: readonly string[]): SchemaSet | null {
   const add = (set: SchemaSet | null, prefix: string, i: number): SchemaSet | null =>
-    withIndex(set, { name: `i${i}`, prefix, fields: ['a.b'] });
+    withIndex(set, { name: `i${i}`, prefix, fields: ['a.b'] }, true);
   return prefixes.reduce(add, null);
 }
 
 test('a name keeps its definition, however a path is written, and gets a new id after a removal', () => {
   const set = setOf(['p']);
-  assert.equal(withIndex(set, { name: 'i0', prefix: 'p', fields: ['/a/b'] }), null);
-  assert.throws(() => withIndex(set, { name: 'i0', prefix: 'p', fields: ['a.b[]'] }), { code: 'index_refused' });
+  assert.equal(withIndex(set, { name: 'i0', prefix: 'p', fields: ['/a/b'] }, true), null);
+  assert.throws(() => withIndex(set, { name: 'i0', prefix: 'p', fields: ['a.b[]'] }, true), { code: 'index_refused' });
   assert.equal(withoutIndex(set, 2), null);
-  assert.equal(withIndex(withoutIndex(set, 1), { name: 'i0', prefix: 'p', fields: ['a.b'] })!.indexes![0]!.id, 3);
+  assert.equal(withIndex(withoutIndex(set, 1), { name: 'i0', prefix: 'p', fields: ['a.b'] }, true)!.indexes![0]!.id, 3);
 });
 
 test('there are at most 64 indexes, and at most 8 over one key', () => {

@@ -22,7 +22,8 @@ afterEach(() => {
 
 function modelKeys(values: ReadonlyMap<string, string>, filter: string, sort: readonly string[]): string[] {
   const directionOf = (path = ''): number => (path.startsWith('-') ? -1 : 1);
-  const valueAt = (key: string, path: string): string => modelSortValue(values.get(key)!, path.replace(/^-/, ''));
+  const valueAt = (key: string, path: string): string =>
+    modelSortValue(values.get(key)!, path.replace(/^-/, ''), path.startsWith('-'));
   const compare = (a: string, b: string): number => {
     for (const path of sort) {
       const order = modelCompare(valueAt(a, path), valueAt(b, path));

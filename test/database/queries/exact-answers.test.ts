@@ -118,7 +118,7 @@ test('a cursor of an earlier release is refused if it ends at a long string', as
   const request = parseQuery(Buffer.from(JSON.stringify(json)));
   const { revision } = await world.run(query(world.service, json));
   const pageAfter = (text: string): Promise<string[]> => {
-    const after = { fields: operandKey(text), key: Buffer.from('order:00000') };
+    const after = { fields: operandKey(text, true), key: Buffer.from('order:00000') };
     const cursor = encodeQueryCursor({ revision, order: request.sort, after }, request);
     return world.run(query(world.service, { ...json, cursor })).then(keysOf);
   };

@@ -10,7 +10,7 @@ test('a page of matches keeps the type conflicts, but not the values', () => {
   const patch = new MergePatch(Buffer.from('{"note":null}'));
   const { matches } = parseMatchPage(
     json,
-    (text, value) => patch.typeConflict(text, value)?.message,
+    (text, value) => ({ patchFailure: patch.typeConflict(text, value)?.message }),
     () => false,
   );
   assert.equal(matches[0]!.patchFailure, undefined);

@@ -86,7 +86,7 @@ class Cluster {
   }
 
   addIndex(name: string, field: string): void {
-    this.set = withIndex(this.set, { name, prefix: '', fields: [field] });
+    this.set = withIndex(this.set, { name, prefix: '', fields: [field] }, true);
   }
 
   get ids(): Record<string, number> {

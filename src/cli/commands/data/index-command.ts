@@ -36,7 +36,7 @@ Examples:
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);
     });
-  add('list', 'list the indexes and their build progress').action(async (options: Options) => {
+  add('list', 'list the indexes and the progress of their builds and conversions').action(async (options: Options) => {
     const answer = await callHttpPort(options, calls.listIndexes);
     await print(terminal, options, answer, answer.items);
   });
@@ -68,12 +68,12 @@ async function whenReady(terminal: Terminal, created: IndexJson, options: Option
 }
 
 function print(terminal: Terminal, { output }: Options, answer: object, items: readonly IndexJson[]): Promise<void> {
-  const rows = items.map(({ name, prefix, fields, state, readyPartitions, partitions }) => [
+  const rows = items.map(({ name, prefix, fields, state, readyPartitions, partitions, convertedPartitions }) => [
     name,
     prefix,
     fields.join(' '),
-    state,
-    `${readyPartitions}/${partitions}`,
+    convertedPartitions === undefined ? state : 'converting',
+    `${convertedPartitions ?? readyPartitions}/${partitions}`,
   ]);
   return writeRows(terminal, output, answer, ['NAME', 'PREFIX', 'FIELDS', 'STATE', 'PARTITIONS'], rows);
 }

@@ -55,9 +55,10 @@ export function edgeBefore(path: AccessPath, range: RowRange, rank: Rank): Uint8
 
 function zoneOf(
   { order, orderFields, isBackward }: AccessPath,
-  { head, fixed, constants }: RowRange,
+  { head, fixed, constants, isSpelled }: RowRange,
   rank: Rank,
 ): Zone {
+  if (isSpelled) return zoneUnder(head, 'unknown');
   const parts = [head];
   let next = fixed;
   const passConstants = (): void => {

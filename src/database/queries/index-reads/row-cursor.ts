@@ -34,8 +34,7 @@ export class RowCursor {
   ): RowCursor | null {
     const { startKey, endKey } = rowsLeft(path, range, progress);
     if (compareBytes(startKey, endKey) >= 0) return null;
-    const skipsRows = path.skipsRows && range.constants.length > 0;
-    const skipScan = skipsRows ? new SkipScan(path, spaces.length, progress.after) : null;
+    const skipScan = SkipScan.of(path, range, spaces.length, progress.after);
     return new RowCursor(
       engine.scan({ spaces, startKey, endKey, at, indexPrefix: range.indexPrefix }),
       path,

@@ -2,7 +2,15 @@
 // whole order, the value need not be parsed: it matches because the access path admits its row, and its
 // rank is in that row. This holds only for a row that is known to be the value's own (rule rows-are-hints).
 
-import { conjuncts, operandText, type FilterNode, type Operand } from '../../../encoding/json/filter/filter.js';
+import {
+  conjuncts,
+  isContainer,
+  operandsOf,
+  operandText,
+  timeOf,
+  type FilterNode,
+  type Operand,
+} from '../../../encoding/json/filter/filter.js';
 import {
   MAX_ORDER_KEY_BYTES,
   MAX_ORDERED_LENGTH,
@@ -32,15 +40,13 @@ export function rowsProve(
 
 /**
  * The rank of the value whose regular row is `row[start .. end)`. It is valid until the next call. Null if the rank
- * needs more of a long value than the row has.
+ * needs more of a long value than the row has, or if a text bound may exclude the value.
  */
-export function rankOf(
-  { index, order, orderFields }: AccessPath,
-  row: Uint8Array,
-  start: number,
-  end: number,
-): RankView | null {
-  let at = start + index.regularStart.length;
+export function rankOf(path: AccessPath, row: Uint8Array, start: number, end: number): RankView | null {
+  const { index, order, orderFields } = path;
+  const { header, isExact } = path.sectionOf(row, start)!;
+  if (!isExact) return null;
+  let at = start + header.length;
   for (let field = 0; field < index.paths.length; field++) {
     fieldStarts[field] = at;
     at = orderKeyEnd(row, at);
@@ -68,14 +74,15 @@ export function rankOf(
 /** `"$exists":false` is not among these, as a missing field has the order key of null. */
 function isDecidedBy(fields: readonly Path[], condition: FilterNode): boolean {
   switch (condition.op) {
-    case '$eq':
     case '$gt':
     case '$gte':
     case '$lt':
     case '$lte':
       return isAmong(fields, condition.path) && isExact(condition.operand);
+    case '$eq':
     case '$in':
-      return isAmong(fields, condition.path) && condition.operands.every(isExact);
+      // The other spellings of a time have the same order key.
+      return isAmong(fields, condition.path) && operandsOf(condition).every((each) => isExact(each) && !timeOf(each));
     default:
       return false;
   }
@@ -86,5 +93,5 @@ function isAmong(fields: readonly Path[], { canonical }: Path): boolean {
 }
 
 function isExact(operand: Operand): boolean {
-  return operandText(operand).length < MAX_EXACT_CHARACTERS;
+  return !isContainer(operand) && operandText(operand).length < MAX_EXACT_CHARACTERS;
 }

@@ -18,6 +18,7 @@ const PARTITIONS_PER_STEP = 4;
 /** Moves a cursor over the regular rows of one range, in the direction of the access path. */
 export class SkipScan {
   readonly #path: AccessPath;
+  readonly #hasSubranges: boolean;
   readonly #after: Rank | null;
   readonly #stepsBeforeSeek: number;
   /** The subrange of the last row, and the part of it that can give an item before `bound`. */
@@ -27,8 +28,15 @@ export class SkipScan {
   #edge: Uint8Array | null = null;
   #mustSeek = false;
 
-  /** `after` is the last rank of the previous page. */
-  constructor(path: AccessPath, partitions: number, after: Rank | null) {
+  /** Null if the filter allows all rows of the range. `after` is the last rank of the previous page. */
+  static of(path: AccessPath, range: RowRange, partitions: number, after: Rank | null): SkipScan | null {
+    const { isSpelled = false, constants } = range;
+    const skipsRows = isSpelled || (path.skipsRows && constants.length > 0);
+    return skipsRows ? new SkipScan(path, isSpelled || path.hasSubranges, partitions, after) : null;
+  }
+
+  private constructor(path: AccessPath, hasSubranges: boolean, partitions: number, after: Rank | null) {
+    this.#hasSubranges = hasSubranges;
     this.#path = path;
     this.#after = after;
     this.#stepsBeforeSeek = Math.ceil(partitions / PARTITIONS_PER_STEP);
@@ -61,7 +69,7 @@ export class SkipScan {
   /** The page narrows a subrange as it narrows a range. Returns null if the row is in the part that is left. */
   #edgeInSubrange(row: Row, bound: Rank | null): Uint8Array | null {
     const path = this.#path;
-    if (!path.hasSubranges || (bound === null && this.#after === null && !path.meetsOtherKeys)) return null;
+    if (!this.#hasSubranges || (bound === null && this.#after === null && !path.meetsOtherKeys)) return null;
     const last = this.#subrange;
     const range =
       last !== null && beginsWith(row, last.range.head) ? last.range : path.subrangeOf(row.key, row.keyStart);

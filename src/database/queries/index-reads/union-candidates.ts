@@ -81,7 +81,8 @@ export class UnionCandidates implements Candidates {
   #openBranch(position: Uint8Array, branch: number = this.#branch): IndexCandidates {
     const read = this.#read;
     const request = { ...read.request, filter: this.#branches[branch]!.filter };
-    const sink = new FilteredSink(read.sink, new Matcher(firstMatchFilter(this.#branches, branch)));
+    const matcher = new Matcher(firstMatchFilter(this.#branches, branch), undefined, request.ordersTimes === true);
+    const sink = new FilteredSink(read.sink, matcher);
     return new IndexCandidates(this.#options, this.#plan.indexes[branch]!, { ...read, request, sink, position }, null);
   }
 }

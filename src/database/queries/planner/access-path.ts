@@ -1,18 +1,25 @@
 // An access path describes how one query uses one index: which ranges of rows are read, in which direction,
 // and for which rows the value is fetched. It depends only on the definition, the request and the order, so
 // every node derives the same access path.
+//
+// Values with times in another spelling than the plain one have displaced rows, which a query reads beside the regular
+// rows. A query that compares the text of times reads the spelled rows instead, with other bounds for each spelling.
 
-import { copyBytes } from '../../../base/bytes.js';
-import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
-import { conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.js';
+import { copyBytes, equalRanges } from '../../../base/bytes.js';
+import { isSpelledRow, MAX_INDEXED_KEY_BYTES, SPELLING_BYTES, type Index } from '../../commands/index-rows.js';
+import { conjuncts } from '../../../encoding/json/filter/filter.js';
 import { orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
-import type { Path } from '../../../encoding/json/filter/path.js';
+import type { Path, PathStep } from '../../../encoding/json/filter/path.js';
+import { PLAIN_SPELLING } from '../../../encoding/json/filter/time.js';
+import { arrayIndex } from '../../../encoding/json/pointer.js';
+import type { AnyRequest } from '../../../encoding/json/query/request.js';
+import { DISPLACED_ROW, INDEX_HEADER_BYTES, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.js';
 import type { Order } from '../rank.js';
 import {
+  allowedBy,
   allows,
   behind,
   endOfGap,
-  intersection,
   restrictionsOf,
   type AllowedKeys,
   type Restriction,
@@ -31,8 +38,28 @@ export interface Wanted {
   readonly order: Order | null;
 }
 
-export function wantedOf(prefix: Uint8Array, filter: FilterNode, order: Order | null): Wanted {
-  return { prefix, restrictions: restrictionsOf(filter), conditions: conjuncts(filter).length, order };
+export function wantedOf(
+  prefix: Uint8Array,
+  { filter, ordersTimes }: Pick<AnyRequest, 'filter' | 'ordersTimes'>,
+  order: Order | null,
+): Wanted {
+  return {
+    prefix,
+    restrictions: restrictionsOf(filter, ordersTimes === true),
+    conditions: conjuncts(filter).length,
+    order,
+  };
+}
+
+/**
+ * The indexes that order values as the request does. A text index lacks the elements that a numeral in its `[]` field
+ * selects, so only a request that demands an index gets that index.
+ */
+export function indexesFor({ ordersTimes, index: demand }: AnyRequest, known: readonly Index[]): Index[] {
+  if (ordersTimes) return known.filter((index) => index.ordersTimes);
+  const isNumeral = (step: PathStep): boolean => typeof step === 'string' && arrayIndex(step) !== null;
+  const isWhole = ({ paths, arrayField }: Index): boolean => paths[arrayField]?.steps.some(isNumeral) !== true;
+  return known.filter((index) => !index.ordersTimes && (demand !== null || isWhole(index)));
 }
 
 /** The rows in [start, end). */
@@ -46,6 +73,17 @@ export interface RowRange {
   readonly indexPrefix: Uint8Array | undefined;
   /** For each field the order key that all wanted rows have, or null. Irregular rows have no fields. */
   readonly constants: readonly (Uint8Array | null)[];
+  /** True for the range of all spelled rows. Only the subranges of each spelling are in the order of the fields. */
+  readonly isSpelled?: true;
+}
+
+/** The rows of one kind, or the spelled rows of one spelling of the fields. */
+interface Section {
+  /** The fields of its rows follow these bytes. */
+  readonly header: Uint8Array;
+  readonly allowed: readonly (AllowedKeys | null)[];
+  /** False if a text bound excludes some of the allowed rows. */
+  readonly isExact: boolean;
 }
 
 /** How far the rows of a range are already in the query's order. `partial`: by the leading paths only. */
@@ -60,7 +98,7 @@ export class AccessPath {
   readonly isBackward: boolean;
   /** In the order of reading. The irregular rows come first. */
   readonly ranges: readonly RowRange[];
-  /** For each field what the filter allows, or null for anything. */
+  /** For each field what the filter allows in regular rows, or null for anything. */
   readonly allowed: readonly (AllowedKeys | null)[];
   /** The ranges have rows that `admits` refuses. */
   readonly skipsRows: boolean;
@@ -71,6 +109,13 @@ export class AccessPath {
   /** The number of combinations of the leading equalities. Each is a range or a subrange. */
   readonly combinations: number;
   readonly hasSubranges: boolean;
+  readonly #used: readonly (readonly Restriction[])[];
+  readonly #regular: Section;
+  /** At most one of the two kinds is read. */
+  readonly #displaced: Section | null = null;
+  readonly #readsSpelled: boolean;
+  /** The section of the spelled row that was looked at last. */
+  #spelled: Section | null = null;
   readonly #isSorted: boolean;
   readonly #prefix: Uint8Array;
   /** This many leading fields have equalities. */
@@ -79,8 +124,20 @@ export class AccessPath {
   /** The prefix of the query must begin with that of the index. */
   constructor(index: Index, { prefix, restrictions, conditions, order }: Wanted) {
     const used = index.paths.map((path, field) => restrictionsFor(restrictions, path, field === index.arrayField));
-    const allowed = used.map((each) => (each.length === 0 ? null : each.map(({ keys }) => keys).reduce(intersection)));
-    const { ranges, fixed } = regularRanges(index, allowed, prefix);
+    this.#used = used;
+    this.#regular = sectionOf(index.regularStart, used, () => PLAIN_SPELLING);
+    const { allowed } = this.#regular;
+    const { combinations, fixed } = combinationsOf(allowed);
+    const ranges = combinations.map((combination) => rangeOf(this.#regular, prefix, combination));
+    const mayBeDisplaced = mayHaveDisplaced(index, used);
+    this.#readsSpelled =
+      mayBeDisplaced &&
+      used.some((each, field) => allowed[field]?.points === null && each.some(({ textBound }) => textBound));
+    if (this.#readsSpelled) ranges.push(spelledRange(index));
+    else if (mayBeDisplaced) {
+      this.#displaced = { ...this.#regular, header: index.displacedStart };
+      for (const combination of combinations) ranges.push(rangeOf(this.#displaced, prefix, combination));
+    }
     const equalFields = [...allowed, null].findIndex((keys) => keys === null || keys.points === null);
     const constantsOf = (count: number): boolean[] => allowed.map((keys, i) => i < count || keys?.points?.length === 1);
     const isConstant = constantsOf(fixed);
@@ -119,10 +176,12 @@ export class AccessPath {
     return this.#isSorted ? `${reason}, and the sort does not begin with that field` : reason;
   }
 
-  /** Whether the filter allows the first `fields` fields of the regular row that begins at `start`. */
+  /** Whether the filter allows the first `fields` fields of the row that begins at `start`, which is not irregular. */
   admits(row: Uint8Array, start: number, fields: number = this.allowed.length): boolean {
-    for (let field = 0, at = start + this.index.regularStart.length; field < fields; field++) {
-      const keys = this.allowed[field] ?? null;
+    const section = this.sectionOf(row, start);
+    if (section === null) return false;
+    for (let field = 0, at = start + section.header.length; field < fields; field++) {
+      const keys = section.allowed[field] ?? null;
       const end = orderKeyEnd(row, at);
       if (keys !== null && !allows(keys, row, at, end - at)) return false;
       at = end;
@@ -140,30 +199,62 @@ export class AccessPath {
    * row is admitted.
    */
   edgeOfGap(row: Uint8Array, start: number): Uint8Array | null {
-    const fields = this.#fieldsOf(row, start);
-    const refused = this.allowed.findIndex(
-      (keys, i) => keys !== null && !allows(keys, fields[i]!, 0, fields[i]!.length),
-    );
+    const section = this.sectionOf(row, start)!;
+    const { header, allowed } = section;
+    const fields = fieldsOf(section, row, start);
+    const refused = allowed.findIndex((keys, i) => keys !== null && !allows(keys, fields[i]!, 0, fields[i]!.length));
     if (refused < 0) return null;
-    const head = joined([this.index.regularStart, ...fields.slice(0, refused)]);
-    const end = endOfGap(this.allowed[refused]!, fields[refused]!, this.isBackward);
+    const head = joined([header, ...fields.slice(0, refused)]);
+    const end = endOfGap(allowed[refused]!, fields[refused]!, this.isBackward);
     if (end !== null) return joined([head, end]);
     return this.isBackward ? head : behind(head);
   }
 
-  /** The range in which an admitted row would lie if each combination had its own. */
+  /** The range in which an admitted row would lie if each spelling and each combination had its own. */
   subrangeOf(row: Uint8Array, start: number): RowRange {
-    return rangeOf(this.index, this.allowed, this.#prefix, this.#fieldsOf(row, start).slice(0, this.#equalFields));
+    const section = this.sectionOf(row, start)!;
+    return rangeOf(section, this.#prefix, fieldsOf(section, row, start).slice(0, this.#equalFields));
   }
 
-  #fieldsOf(row: Uint8Array, start: number): Uint8Array[] {
-    let at = start + this.index.regularStart.length;
-    return this.allowed.map(() => {
-      const key = copyBytes(row, at, orderKeyEnd(row, at) - at);
-      at += key.length;
-      return key;
-    });
+  /** Null if no range has rows of this kind. */
+  sectionOf(row: Uint8Array, start: number): Section | null {
+    if (row[start + INDEX_HEADER_BYTES - 1] === REGULAR_ROW) return this.#regular;
+    if (!isSpelledRow(row, start)) return this.#displaced;
+    if (!this.#readsSpelled) return null;
+    const length = INDEX_HEADER_BYTES + this.allowed.length * SPELLING_BYTES;
+    if (this.#spelled === null || !equalRanges(row, start, this.#spelled.header, 0, length)) {
+      const header = Buffer.from(copyBytes(row, start, length));
+      const spellingOf = (field: number): number => header.readUInt16BE(INDEX_HEADER_BYTES + field * SPELLING_BYTES);
+      this.#spelled = sectionOf(header, this.#used, spellingOf);
+    }
+    return this.#spelled;
   }
+}
+
+function sectionOf(
+  header: Uint8Array,
+  used: readonly (readonly Restriction[])[],
+  spellingOf: (field: number) => number,
+): Section {
+  const fields = used.map((restrictions, field) => allowedBy(restrictions, spellingOf(field)));
+  return { header, allowed: fields.map(({ keys }) => keys), isExact: fields.every(({ isExact }) => isExact) };
+}
+
+/** Whether a matching value may have a displaced row. `used` has the restrictions of each field. */
+function mayHaveDisplaced({ ordersTimes, arrayField }: Index, used: readonly (readonly Restriction[])[]): boolean {
+  return (
+    ordersTimes &&
+    used.some((each, field) => field !== arrayField && each.every(({ mayBeDisplaced }) => mayBeDisplaced))
+  );
+}
+
+function fieldsOf({ header, allowed }: Section, row: Uint8Array, start: number): Uint8Array[] {
+  let at = start + header.length;
+  return allowed.map(() => {
+    const key = copyBytes(row, at, orderKeyEnd(row, at) - at);
+    at += key.length;
+    return key;
+  });
 }
 
 export function joined(parts: readonly Uint8Array[]): Uint8Array {
@@ -179,12 +270,11 @@ function restrictionsFor(restrictions: readonly Restriction[], { canonical }: Pa
   return isArray ? own.sort((a, b) => a.keys.points!.length - b.keys.points!.length).slice(0, 1) : own;
 }
 
-/** A range for each combination of the leading equalities. The next field narrows each of them. */
-function regularRanges(
-  index: Index,
-  allowed: readonly (AllowedKeys | null)[],
-  prefix: Uint8Array,
-): { readonly ranges: RowRange[]; readonly fixed: number } {
+/** Each combination of the leading equalities gets a range. The next field narrows each range. */
+function combinationsOf(allowed: Section['allowed']): {
+  readonly combinations: Uint8Array[][];
+  readonly fixed: number;
+} {
   let combinations: Uint8Array[][] = [[]];
   let fixed = 0;
   for (const keys of allowed) {
@@ -195,29 +285,35 @@ function regularRanges(
     combinations = longer;
     fixed++;
   }
-  return { ranges: combinations.map((combination) => rangeOf(index, allowed, prefix, combination)), fixed };
+  return { combinations, fixed };
 }
 
-function rangeOf(
-  index: Index,
-  allowed: AccessPath['allowed'],
-  prefix: Uint8Array,
-  combination: Uint8Array[],
-): RowRange {
+function rangeOf({ header, allowed }: Section, prefix: Uint8Array, combination: Uint8Array[]): RowRange {
   const fixed = combination.length;
   const later = allowed.slice(fixed).map((keys) => (keys?.points?.length === 1 ? keys.points[0]! : null));
   const next = allowed[fixed] ?? null;
-  const head = joined([index.regularStart, ...combination]);
+  const head = joined([header, ...combination]);
   const constants = [...combination, ...later];
-  const indexPrefix = fixed === allowed.length ? head : firstFieldPrefix(index, combination);
+  const indexPrefix = filteredPrefix(header, combination, fixed === allowed.length ? head : undefined);
   if (next !== null)
     return { start: joined([head, next.start]), end: joined([head, next.end]), head, fixed, indexPrefix, constants };
   const start = later.length === 0 ? withKey(head, prefix) : head;
   return { start, end: behind(start), head, fixed, indexPrefix, constants };
 }
 
-function firstFieldPrefix({ regularStart }: Index, [first]: readonly Uint8Array[]): Uint8Array | undefined {
-  return first === undefined ? undefined : joined([regularStart, first]);
+/** `allFields` is the head of a range that fixes all fields. */
+function filteredPrefix(
+  header: Uint8Array,
+  [first]: readonly Uint8Array[],
+  allFields: Uint8Array | undefined,
+): Uint8Array | undefined {
+  const firstField = first && joined([header, first]);
+  return header[INDEX_HEADER_BYTES - 1] === DISPLACED_ROW ? (firstField ?? header) : (allFields ?? firstField);
+}
+
+function spelledRange({ spelledStart: head, paths }: Index): RowRange {
+  const constants = paths.map(() => null);
+  return { start: head, end: behind(head), head, fixed: 0, indexPrefix: head, constants, isSpelled: true };
 }
 
 function irregularRange({ irregularStart: head }: Index, prefix: Uint8Array): RowRange {

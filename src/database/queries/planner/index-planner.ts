@@ -23,7 +23,7 @@ import {
   type PlanRead,
 } from '../plan.js';
 import { unlessDamaged } from '../../../replication/groups/damage-refusal.js';
-import { AccessPath, wantedOf, type Wanted } from './access-path.js';
+import { AccessPath, indexesFor, wantedOf, type Wanted } from './access-path.js';
 import type { PricedPlan, Union } from './costs.js';
 import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.js';
 import { irregularWarnings } from './irregular-values.js';
@@ -84,14 +84,14 @@ export class IndexPlanner implements Planner {
     for (const path of paths) if (!(await this.#isReady(path.index, planning))) unready.push(path);
     const unions = mayUseUnion(planning) ? (await this.#findUnions(planning, null)).unions : [];
     const contest = { ...contestOf(paths, planning, true), unions };
-    return suggestIndex(planning.request.prefix, wanted, contest, unready, this.#sampleOf(planning));
+    return suggestIndex(planning.request, wanted, contest, unready, this.#sampleOf(planning));
   }
 
   /** The indexes that could serve the request by themselves, and those that `choice` reads. */
   #fittingPaths(planning: Planning, choice: Choice | null): AccessPath[] {
     const wanted = wantedBy(planning);
     const chosen = new Set(choice === null ? [] : pathsOf(choice).map(({ index }) => index));
-    return this.#options.indexes.known
+    return indexesFor(planning.request, this.#options.indexes.known)
       .filter(({ prefix }) => startsWith(wanted.prefix, prefix))
       .map((index) => new AccessPath(index, wanted))
       .filter(({ misfit, index }) => misfit === null || chosen.has(index));
@@ -114,7 +114,7 @@ export class IndexPlanner implements Planner {
   }
 
   async #choose(planning: Planning): Promise<Choice> {
-    const { known } = this.#options.indexes;
+    const known = indexesFor(planning.request, this.#options.indexes.known);
     const demand = planning.request.index;
     const rejected = new Map<Index, () => string>();
     const paths: AccessPath[] = [];
@@ -154,7 +154,7 @@ export class IndexPlanner implements Planner {
   async #findUnions(planning: Planning, onlyName: string | null): Promise<UnionSearch> {
     const prefix = Buffer.from(planning.request.prefix);
     const ready: Index[] = [];
-    for (const index of this.#options.indexes.known) {
+    for (const index of indexesFor(planning.request, this.#options.indexes.known)) {
       const isAllowed = onlyName === null || onlyName === index.name;
       if (isAllowed && startsWith(prefix, index.prefix) && (await this.#isReady(index, planning))) ready.push(index);
     }
@@ -185,7 +185,7 @@ function mayUseUnion({ request }: Planning): boolean {
 }
 
 function wantedBy({ request, order }: Planning): Wanted {
-  return wantedOf(Buffer.from(request.prefix), request.filter, order);
+  return wantedOf(Buffer.from(request.prefix), request, order);
 }
 
 function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath | string {
@@ -261,11 +261,19 @@ function whyCostlier(loser: PricedPlan, winner: PricedPlan): string {
   );
 }
 
-function refusal(name: string, known: readonly Index[], { rejected }: Choice, { maySee }: Planning): CairnError {
+function refusal(
+  name: string,
+  known: readonly Index[],
+  { rejected }: Choice,
+  { maySee, request }: Planning,
+): CairnError {
   const index = known.find((each) => each.name === name);
   const reason = Array.from(rejected).find(([each]) => each.name === name)?.[1]();
   if (index === undefined || (reason === undefined && maySee?.(index.prefix) === false)) return indexNotFound(name);
-  const text = `index "${name}" can't serve this request: ${reason ?? hasOtherKeys(index)}`;
+  const covers = startsWith(Buffer.from(request.prefix), index.prefix);
+  const why =
+    reason ?? (covers ? 'the index and the request lie on different sides of a conversion' : hasOtherKeys(index));
+  const text = `index "${name}" can't serve this request: ${why}`;
   return new CairnError('index_refused', `${text}. Leave out "index" to let the planner choose`, {
     extra: { index: name },
   });

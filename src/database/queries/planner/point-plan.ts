@@ -7,7 +7,7 @@ import { conjuncts } from '../../../encoding/json/filter/filter.js';
 import type { QueryRequest } from '../../../encoding/json/query/request.js';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
 import { rowsProve } from '../index-reads/row-proof.js';
-import { joined } from './access-path.js';
+import { indexesFor, joined } from './access-path.js';
 import { restrictionsOf, type Restriction } from './allowed-keys.js';
 
 export interface PointPlan {
@@ -26,8 +26,8 @@ export function pointPlanOf(request: QueryRequest, range: KeyRange, known: reado
   const { filter, sort, cursor, explain, index: demand } = request;
   if (known.length === 0 || sort.length > 0 || cursor !== null || explain || demand === false) return null;
   if (range.startKey.length > MAX_INDEXED_KEY_BYTES) return null;
-  const restrictions = restrictionsOf(filter);
-  const usable = known.filter(
+  const restrictions = restrictionsOf(filter, request.ordersTimes === true);
+  const usable = indexesFor(request, known).filter(
     ({ name, prefix, paths }) =>
       (typeof demand !== 'string' || demand === name) &&
       startsWith(range.startKey, prefix) &&
@@ -47,14 +47,14 @@ export function pointPlanOf(request: QueryRequest, range: KeyRange, known: reado
   };
 }
 
-/** Returns null unless each field has exactly one restriction, which is an equality with one value. */
+/** Returns null unless each field has exactly one restriction, which is an equality with one value in a regular row. */
 function headOf({ regularStart, paths }: Index, restrictions: readonly Restriction[]): Uint8Array | null {
   const parts = [regularStart];
   for (const { canonical } of paths) {
     const own = restrictions.filter(({ path }) => path.canonical === canonical);
     if (own.length !== 1) return null;
-    const { isEquality, keys } = own[0]!;
-    if (!isEquality || keys.points?.length !== 1) return null;
+    const { isEquality, mayBeDisplaced, keys } = own[0]!;
+    if (!isEquality || mayBeDisplaced || keys.points?.length !== 1) return null;
     parts.push(keys.points[0]!);
   }
   return joined(parts);

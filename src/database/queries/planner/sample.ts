@@ -95,8 +95,9 @@ export class Sample {
   async countRows(path: AccessPath, max: number): Promise<RowCount> {
     const count = { irregular: 0, regular: 0, admitted: 0, isExact: true };
     let gapRows = 0;
-    for (const { start, end, indexPrefix, constants } of path.ranges) {
-      const skipScan = path.skipsRows && constants.length > 0 ? new SkipScan(path, this.#groups.length, null) : null;
+    for (const range of path.ranges) {
+      const { start, end, indexPrefix, constants } = range;
+      const skipScan = SkipScan.of(path, range, this.#groups.length, null);
       const visit = (row: Cursor): boolean => {
         if (constants.length === 0) count.irregular++;
         else if (skipScan === null || skipScan.visit(row, null)) {

@@ -6,6 +6,7 @@ import type { IndexDefinitionJson } from '../../../base/query-json.js';
 import { ARRAY_SUFFIX, Index } from '../../commands/index-rows.js';
 import { PathReader } from '../../../encoding/json/filter/path-reader.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
+import type { AnyRequest } from '../../../encoding/json/query/request.js';
 import { MAX_INDEX_FIELDS, meaningOf } from '../../index-catalog/index-definitions.js';
 import { AccessPath, type Wanted } from './access-path.js';
 import { idealPath, rankPlans, rowsOfValues, type Contest } from './estimates.js';
@@ -21,7 +22,7 @@ const MAX_IRREGULAR_SHARE = 0.1;
 
 /** `unready` are the competing access paths whose indexes are still being built, and so lack rows. */
 export async function suggestIndex(
-  prefix: string,
+  { prefix, ordersTimes }: AnyRequest,
   wanted: Wanted,
   contest: Contest,
   unready: readonly AccessPath[],
@@ -33,7 +34,10 @@ export async function suggestIndex(
   const arrays = await arrayPaths(wanted, await estimated.valuesOf(sample.wide ?? sample), sample);
   let best: { readonly fields: readonly string[]; readonly cost: number } | null = null;
   for (const fields of proposals(wanted, arrays)) {
-    const proposal = new AccessPath(new Index({ name: '', id: 0, prefix, fields }), wanted);
+    const proposal = new AccessPath(
+      new Index({ name: '', id: 0, prefix, fields, ...(ordersTimes && { ordersTimes }) }),
+      wanted,
+    );
     const exists = contest.paths.some(({ index }) => meaningOf(index.definition) === meaningOf({ prefix, fields }));
     if (proposal.misfit !== null || exists) continue;
     const trial: Contest = {

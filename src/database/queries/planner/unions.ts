@@ -47,9 +47,9 @@ export async function findUnions(indexes: readonly Index[], planning: Planning, 
 
 /** An index must use a condition of the branch itself. Otherwise it serves the whole filter equally well. */
 function usablePaths(indexes: readonly Index[], { own, filter }: OrBranch, { request, order }: Planning): AccessPath[] {
-  const restricted = new Set(restrictionsOf(own).map(({ path }) => path.canonical));
+  const restricted = new Set(restrictionsOf(own, request.ordersTimes === true).map(({ path }) => path.canonical));
   // The branches need a common order, so a query without `sort` is ordered by key.
-  const wanted = wantedOf(Buffer.from(request.prefix), filter, order ?? []);
+  const wanted = wantedOf(Buffer.from(request.prefix), { ...request, filter }, order ?? []);
   return indexes
     .filter(({ paths }) => paths.some(({ canonical }) => restricted.has(canonical)))
     .map((index) => new AccessPath(index, wanted))

@@ -1,9 +1,16 @@
 // A parsed filter. It is plain data, so it can go to a worker, and the planner can inspect it.
 
+import { featureMissing, type Features } from '../../../base/versions.js';
 import type { Path } from './path.js';
+import { OrderedText } from './time.js';
 
-/** A number is kept as its JSON text, with all its digits. */
-export type Operand = null | boolean | string | { readonly number: string };
+/** A number is kept as its JSON text, with all its digits. So is a *container*, which only an equality may have. */
+export type Operand = null | boolean | string | { readonly number: string } | Container;
+
+/** An object or an array. */
+interface Container {
+  readonly json: string;
+}
 
 export type Comparison = '$eq' | '$gt' | '$gte' | '$lt' | '$lte';
 
@@ -38,15 +45,42 @@ export function allOf(filters: readonly FilterNode[]): FilterNode {
   return children.length === 1 ? children[0]! : { op: '$and', children };
 }
 
-/** Appends the path of each condition to `paths`, including the conditions inside `$elemMatch`. */
-export function pathsOfFilter(filter: FilterNode, paths: Path[] = []): Path[] {
-  if ('path' in filter) paths.push(filter.path);
-  if ('children' in filter) for (const child of filter.children) pathsOfFilter(child, paths);
-  else if (filter.op === '$not') pathsOfFilter(filter.child, paths);
-  else if (filter.op === '$elemMatch') pathsOfFilter(filter.filter, paths);
-  return paths;
+/** Appends each condition to `conditions`, including the conditions inside `$elemMatch`. */
+export function conditionsOf(filter: FilterNode, conditions: Condition[] = []): Condition[] {
+  if ('path' in filter) conditions.push(filter);
+  if ('children' in filter) for (const child of filter.children) conditionsOf(child, conditions);
+  else if (filter.op === '$not') conditionsOf(filter.child, conditions);
+  else if (filter.op === '$elemMatch') conditionsOf(filter.filter, conditions);
+  return conditions;
+}
+
+export function operandsOf(condition: Condition): readonly Operand[] {
+  if (condition.op === '$in') return condition.operands;
+  return 'operand' in condition ? [condition.operand] : [];
+}
+
+export function isContainer(operand: Operand): operand is Container {
+  return operand !== null && typeof operand === 'object' && 'json' in operand;
+}
+
+/** Throws `not_implemented` if another node of the cluster might be unable to read the filter. */
+export function requireFilterFeatures(features: Features, filter: FilterNode): void {
+  if (features.has('container-operands')) return;
+  if (conditionsOf(filter).some((condition) => operandsOf(condition).some(isContainer)))
+    throw featureMissing('container-operands', 'an equality with an object or an array');
+}
+
+/** Returns null unless the operand is a time. */
+export function timeOf(operand: Operand): OrderedText | null {
+  return typeof operand === 'string' ? OrderedText.ofTime(operand) : null;
+}
+
+/** The bounds of ranges that are times. */
+export function timeBoundsOf(filter: FilterNode): OrderedText[] {
+  return conditionsOf(filter).flatMap((each) => ('operand' in each && each.op !== '$eq' && timeOf(each.operand)) || []);
 }
 
 export function operandText(operand: Operand): string {
-  return operand !== null && typeof operand === 'object' ? operand.number : JSON.stringify(operand);
+  if (operand === null || typeof operand !== 'object') return JSON.stringify(operand);
+  return isContainer(operand) ? operand.json : operand.number;
 }

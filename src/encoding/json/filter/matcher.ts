@@ -1,6 +1,17 @@
 import { CairnError } from '../../../base/errors.js';
 import { arrayIndex, shortened } from '../pointer.js';
-import { conjuncts, operandText, type Comparison, type Condition, type FilterNode, type Operand } from './filter.js';
+import { ContainerSet } from './container-set.js';
+import {
+  conjuncts,
+  isContainer,
+  operandsOf,
+  operandText,
+  timeOf,
+  type Comparison,
+  type Condition,
+  type FilterNode,
+  type Operand,
+} from './filter.js';
 import { NumberParts } from './number-parts.js';
 import { PathReader } from './path-reader.js';
 import type { PathValues } from './path-values.js';
@@ -9,7 +20,8 @@ import { compileRegex } from './regex.js';
 import { cachedViewOf } from './skip.js';
 import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
-import { compareValues, kindAt, Rank, rankAt } from './values.js';
+import { compareToTime } from './time.js';
+import { compareAsText, kindAt, Rank, rankAt } from './values.js';
 
 /** The limit for all patterns of a filter in one value. A value above 1 MiB gets this limit for each MiB. */
 export const MAX_REGEX_STEPS = 1_500_000;
@@ -20,6 +32,8 @@ export const MAX_REGEX_STEPS = 1_500_000;
 export const MAX_COMPARISONS = 5_000_000;
 /** A condition is charged one comparison for this many bytes that it may have to read. */
 const BYTES_PER_COMPARISON = 32;
+/** An equality with a container has to parse the bytes. */
+const CONTAINER_BYTES_PER_COMPARISON = 4;
 
 const FOUND = new NumberParts();
 const WHOLE_VALUE = parsePath('', '');
@@ -42,11 +56,16 @@ export class Matcher {
   readonly #test: Test;
   /** A string that every matching value contains. Most values of a scan lack it, and are skipped without a walk. */
   readonly #required: StringSearch | null;
+  readonly #ordersTimes: boolean;
   #regexStepsLeft = 0;
   #comparisonsLeft = 0;
 
-  /** Pass the reader of the request's other paths, so that one pass over a value serves all paths. */
-  constructor(filter: FilterNode, reader = new PathReader()) {
+  /**
+   * Pass the reader of the request's other paths, so that one pass over a value serves all paths. `ordersTimes` is that
+   * of a query's request.
+   */
+  constructor(filter: FilterNode, reader = new PathReader(), ordersTimes = true) {
+    this.#ordersTimes = ordersTimes;
     this.#reader = reader;
     this.#required = requiredString(filter);
     this.#test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
@@ -122,11 +141,12 @@ export class Matcher {
       default: {
         const fits = this.#valueTest(condition);
         const fitsMissing = fits(NULL_TEXT, 0, NULL_TEXT.length);
-        const comparisonsEach = condition.op === '$in' ? 32 - Math.clz32(condition.operands.length) : 1;
+        const fitsArrays = operandsOf(condition).some((operand) => isContainer(operand) && operand.json[0] === '[');
+        const comparisonsEach = comparisonsOf(condition);
         return () => {
           this.#spend(values, comparisonsEach);
           for (let i = 0; i < values.count; i++) if (fits(values.bytes, values.start(i), values.end(i))) return true;
-          return fitsMissing && values.isMissing;
+          return (fitsMissing && values.isMissing) || (fitsArrays && hasArray(values, fits));
         };
       }
     }
@@ -138,9 +158,13 @@ export class Matcher {
     this.#elementReaders.push(reader);
     const values = reader.add(WHOLE_VALUE);
     const test = this.#compile(filter, (condition) => {
-      const holds = this.#condition(condition, values);
-      const seesArrays = condition.op === '$exists' || condition.op === '$size' || condition.op === '$elemMatch';
-      return seesArrays ? holds : () => !values.endsInArray && holds();
+      if (condition.op === '$exists' || condition.op === '$size' || condition.op === '$elemMatch')
+        return this.#condition(condition, values);
+      const fits = this.#valueTest(condition);
+      return () => {
+        this.#spend(values, comparisonsOf(condition));
+        return values.endsInArray ? hasArray(values, fits) : fits(values.bytes, values.start(0), values.end(0));
+      };
     });
     return (bytes, start, end) => {
       reader.read(bytes, start, end);
@@ -168,8 +192,9 @@ export class Matcher {
   }
 
   #valueTest(condition: ValueCondition): SpanTest {
+    if (operandsOf(condition).some(isContainer)) return this.#isAmongContainers(operandsOf(condition));
     if (condition.op === '$in') return isAmong(condition.operands);
-    if (condition.op !== '$regex') return comparison(condition.op, condition.operand);
+    if (condition.op !== '$regex') return comparison(condition.op, condition.operand, this.#ordersTimes);
     const regex = compileRegex(condition.pattern, '/filter');
     this.instructions += regex.instructions;
     return (bytes, start, end) => {
@@ -180,6 +205,21 @@ export class Matcher {
       return isMatch;
     };
   }
+
+  #isAmongContainers(operands: readonly Operand[]): SpanTest {
+    const containers = new ContainerSet(operands.filter(isContainer).map(operandText));
+    const isAmongOthers = isAmong(operands.filter((operand) => !isContainer(operand)));
+    return (bytes, start, end) => {
+      if (rankAt(bytes, start) !== Rank.container) return isAmongOthers(bytes, start, end);
+      this.#comparisonsLeft -= Math.ceil((end - start) / CONTAINER_BYTES_PER_COMPARISON);
+      if (this.#comparisonsLeft < 0) throw tooManyComparisons();
+      return containers.has(bytes, start, end);
+    };
+  }
+}
+
+function comparisonsOf(condition: ValueCondition): number {
+  return condition.op === '$in' ? 32 - Math.clz32(condition.operands.length) : 1;
 }
 
 /** The longest string is likely to be the rarest. */
@@ -196,6 +236,12 @@ function hasArrayOfSize(values: PathValues, size: number): boolean {
   return false;
 }
 
+function hasArray(values: PathValues, fits: SpanTest): boolean {
+  for (let array = 0; array < values.arrayCount; array++)
+    if (fits(values.bytes, values.arrayStart(array), values.arrayEnd(array))) return true;
+  return false;
+}
+
 function hasElement(values: PathValues, fits: SpanTest): boolean {
   for (let array = 0; array < values.arrayCount; array++) {
     const first = values.firstElement(array);
@@ -205,12 +251,20 @@ function hasElement(values: PathValues, fits: SpanTest): boolean {
   return false;
 }
 
-function comparison(op: Comparison, operand: Operand): SpanTest {
+function comparison(op: Comparison, operand: Operand, ordersTimes: boolean): SpanTest {
   const text = Buffer.from(operandText(operand));
   const rank = rankAt(text, 0);
   const ifLess = op === '$lt' || op === '$lte';
   const ifGreater = op === '$gt' || op === '$gte';
   const ifEqual = op !== '$lt' && op !== '$gt';
+  const time = ordersTimes && op !== '$eq' ? timeOf(operand) : null;
+  if (time !== null) {
+    return (bytes, start, end) => {
+      if (rankAt(bytes, start) !== rank) return false;
+      const order = compareToTime(bytes, start, end, time);
+      return order < 0 ? ifLess : order > 0 ? ifGreater : ifEqual;
+    };
+  }
   if (rank === Rank.string) {
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== rank) return false;
@@ -230,13 +284,13 @@ function comparison(op: Comparison, operand: Operand): SpanTest {
 /** A binary search among the operands. */
 function isAmong(operands: readonly Operand[]): SpanTest {
   const texts = operands.map((operand) => Buffer.from(operandText(operand)));
-  texts.sort((a, b) => compareValues(a, 0, a.length, b, 0, b.length));
+  texts.sort((a, b) => compareAsText(a, 0, a.length, b, 0, b.length));
   return (bytes, start, end) => {
     let low = 0;
     let high = texts.length;
     while (low < high) {
       const middle = (low + high) >> 1;
-      const order = compareValues(bytes, start, end, texts[middle]!, 0, texts[middle]!.length);
+      const order = compareAsText(bytes, start, end, texts[middle]!, 0, texts[middle]!.length);
       if (order === 0) return true;
       if (order < 0) high = middle;
       else low = middle + 1;

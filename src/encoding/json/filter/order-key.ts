@@ -7,7 +7,8 @@ import { operandText, type Operand } from './filter.js';
 import { NumberParts } from './number-parts.js';
 import type { PathValues } from './path-values.js';
 import { unescapeInto } from './strings.js';
-import { Rank, rankAt } from './values.js';
+import { OrderedText, PLAIN_SPELLING } from './time.js';
+import { compareValues, Rank, rankAt } from './values.js';
 
 /** How many bytes of a string, or digits of a number, a key holds. */
 export const MAX_ORDERED_LENGTH = 256;
@@ -43,13 +44,23 @@ export const NUMBER_KEYS: KeyBounds = { start: Uint8Array.of(NEGATIVE), end: Uin
 export const STRING_KEYS: KeyBounds = { start: Uint8Array.of(STRING), end: Uint8Array.of(STRING + 1) };
 
 const NUMBER = new NumberParts();
+const TIME = new OrderedText();
 const KEY = new Uint8Array(MAX_ORDER_KEY_BYTES);
 const CHARACTERS = new Uint8Array(MAX_ORDERED_LENGTH + 3);
 
-/** Writes the key of the value at a span to `out`, and returns the offset after it. */
-export function writeOrderKey(bytes: Uint8Array, start: number, end: number, out: Uint8Array, at: number): number {
+/** Writes the key of the value at a span to `out`, and returns the offset after it. A text index has times as text. */
+export function writeOrderKey(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  out: Uint8Array,
+  at: number,
+  ordersTimes: boolean,
+): number {
   const rank = rankAt(bytes, start);
+  TIME.spelling = PLAIN_SPELLING;
   if (rank === Rank.string) {
+    if (ordersTimes && TIME.readTime(bytes, start, end)) return writeString(TIME.bytes, TIME.length, out, at);
     const length = unescapeInto(bytes, start + 1, end - 1, CHARACTERS, MAX_ORDERED_LENGTH);
     return writeString(CHARACTERS, Math.min(length, MAX_ORDERED_LENGTH), out, at);
   }
@@ -58,13 +69,35 @@ export function writeOrderKey(bytes: Uint8Array, start: number, end: number, out
   return at + 1;
 }
 
-/**
- * Writes the ascending key by which a path sorts. A missing value sorts as null. A path that meets an array,
- * on its way or at its end, sorts as that array.
- */
-export function writeSortKey(values: PathValues, out: Uint8Array, at: number): number {
-  if (!values.hasArray && values.count > 0) return writeOrderKey(values.bytes, values.start(0), values.end(0), out, at);
-  out[at] = values.hasArray ? CONTAINER : NULL;
+/** The spelling (time.ts) of the value that `writeOrderKey` has taken last. */
+export function lastSpelling(): number {
+  return TIME.spelling;
+}
+
+/** The number of the value by which a path sorts: the lowest, or the highest if it descends. -1 stands for null. */
+export function sortValueOf(values: PathValues, isDescending: boolean): number {
+  const { bytes, count } = values;
+  if (count === 0 || (values.isMissing && !isDescending)) return -1;
+  let best = 0;
+  for (let i = 1; i < count; i++) {
+    const order = compareValues(bytes, values.start(i), values.end(i), bytes, values.start(best), values.end(best));
+    if (isDescending ? order > 0 : order < 0) best = i;
+  }
+  return best;
+}
+
+/** Writes the ascending key of the value that `sortValueOf` has chosen. Unless it `ordersTimes`, all arrays tie. */
+export function writeSortKey(
+  values: PathValues,
+  value: number,
+  out: Uint8Array,
+  at: number,
+  ordersTimes: boolean,
+): number {
+  const isArray = !ordersTimes && values.hasArray;
+  if (!isArray && value >= 0)
+    return writeOrderKey(values.bytes, values.start(value), values.end(value), out, at, ordersTimes);
+  out[at] = isArray ? CONTAINER : NULL;
   return at + 1;
 }
 
@@ -85,9 +118,15 @@ export function ascendingKey(keys: Uint8Array, at: number, isDescending: boolean
   return bytes.subarray(0, orderKeyEnd(bytes, 0));
 }
 
-export function operandKey(operand: Operand): Uint8Array {
+export function operandKey(operand: Operand, ordersTimes: boolean): Uint8Array {
   const json = Buffer.from(operandText(operand));
-  return copyBytes(KEY, 0, writeOrderKey(json, 0, json.length, KEY, 0));
+  return copyBytes(KEY, 0, writeOrderKey(json, 0, json.length, KEY, 0, ordersTimes));
+}
+
+/** Turns an ascending key that has a time as text into the key of its instant. Other keys stay as they are. */
+export function keyOfInstant(key: Uint8Array): Uint8Array {
+  const text = key[0] === STRING ? String.fromCharCode(...key.subarray(1, -1).map((byte) => byte - 1)) : '';
+  return OrderedText.ofTime(text) === null ? key : operandKey(text, true);
 }
 
 /** The offset after the ascending key that begins at `at`. */

@@ -5,10 +5,10 @@ import { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import { foreignSyntaxOf } from '../schema/foreign-syntax.js';
 import { allOf, type FilterNode, type Operand } from './filter.js';
+import { foreignTimeOf } from './foreign-time.js';
 import { isJsonPath, jsonPathTo, parsePath, parseStoredPath, type Path } from './path.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
 import { compileRegex, MAX_REGEX_INSTRUCTIONS } from './regex.js';
-import { timeOffsetOf } from './time-offset.js';
 
 export const MAX_QUERY_BYTES = 64 * 1024;
 export const MAX_CONDITIONS = 100;
@@ -16,6 +16,7 @@ export const MAX_IN_VALUES = 1000;
 
 const WHOLE_VALUE = parsePath('', '');
 const OPERATORS = '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $all, $size, $exists, $regex, $not or $elemMatch';
+const OPERATOR_NAMES = OPERATORS.split(/, | or /);
 
 /** What to write in place of an operator of MongoDB that Cairn does not have. */
 const REMEDIES: ReadonlyMap<string, string> = new Map([
@@ -26,7 +27,7 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['$mod', 'Use `cairn sql` to compute with values'],
   ['$expr', 'Use `cairn sql` to compute with values'],
   ['$where', 'Use `cairn sql` to compute with values'],
-  ['$date', 'Write a date in the format of the stored values, such as "2026-11-01T00:00:00Z"'],
+  ['$date', 'Write a time as a string, such as "2026-11-01T00:00:00Z"'],
 ]);
 
 interface Member {
@@ -98,7 +99,7 @@ export class FilterParser {
     const path = this.#isAccepted ? parseStoredPath(name, where) : parsePath(name, where);
     if (this.#beginsWithOperator(value)) return this.#operators(path, value, where);
     this.#count(where);
-    return { op: '$eq', path, operand: this.#operand(value, where) };
+    return { op: '$eq', path, operand: this.#plainOperand(value, where) };
   }
 
   #combination(op: '$and' | '$or', { value, where }: Member): FilterNode {
@@ -121,17 +122,17 @@ export class FilterParser {
     this.#countPath(path, where);
     switch (name) {
       case '$eq':
-        return { op: name, path, operand: this.#operand(value, where) };
+        return { op: name, path, operand: this.#operand(value) };
       case '$ne':
-        return not({ op: '$eq', path, operand: this.#operand(value, where) });
+        return not({ op: '$eq', path, operand: this.#operand(value) });
       case '$gt':
       case '$gte':
       case '$lt':
       case '$lte':
         if (!this.#text.isNumber(value) && !this.#text.isString(value))
           throw this.#unexpected(value, where, 'a number or a string as the end of a range');
-        if (this.#text.isString(value)) this.#refuse(where, timeOffsetOf(this.#text.string(value)));
-        return { op: name, path, operand: this.#operand(value, where) };
+        if (this.#text.isString(value)) this.#refuse(where, foreignTimeOf(this.#text.string(value)));
+        return { op: name, path, operand: this.#operand(value) };
       case '$in':
         return { op: name, path, operands: this.#operands(value, where) };
       case '$nin':
@@ -194,19 +195,28 @@ export class FilterParser {
       const message = `expected at most ${MAX_IN_VALUES} values, found ${items.length}. Divide them among several requests`;
       throw queryTooLarge(where, message);
     }
-    return items.map((item, i) => this.#operand(item, `${where}/${i}`));
+    return items.map((item, i) => this.#plainOperand(item, `${where}/${i}`));
   }
 
-  #operand(value: number, where: string): Operand {
+  #operand(value: number): Operand {
     const text = this.#text;
     if (text.isString(value)) return text.string(value);
     if (text.isNumber(value)) return { number: text.source(value) };
     if (text.isBoolean(value)) return text.source(value) === 'true';
-    if (text.isNull(value)) return null;
-    const remedy = text.isArray(value)
-      ? 'Use $in for one of several values, or $all and $size for the elements of an array'
-      : objectRemedy([...text.children(value)].map((member) => text.string(member)));
-    throw this.#unexpected(value, where, 'null, a boolean, a number or a string', `. ${remedy}`);
+    return text.isNull(value) ? null : { json: text.source(value) };
+  }
+
+  /** Outside of `$eq` and `$ne`, an object must not have an operator or the empty name, which is what a shell leaves of one. */
+  #plainOperand(value: number, where: string): Operand {
+    const text = this.#text;
+    const names = text.isObject(value) ? Array.from(text.children(value), (name) => text.string(name)) : [];
+    const mistake = names.find((name) => name === '' || OPERATOR_NAMES.includes(name));
+    if (mistake === undefined) return this.#operand(value);
+    const remedy =
+      mistake === ''
+        ? 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes'
+        : `${mistake} must follow a path, beside no other names than operators`;
+    throw this.#unexpected(value, where, 'a value to compare with', `. ${remedy}. To match this object, use $eq`);
   }
 
   /** Rejects duplicate names, because ignoring one of two conditions would return too many results. */
@@ -263,7 +273,7 @@ function not(child: FilterNode): FilterNode {
 
 function otherRemedy(name: string, path: Path): string {
   if (name === '$and' || name === '$or') return `${name} comes before the paths, as in {"${name}":[{"a":1},{"b":2}]}`;
-  if (name.startsWith('$')) return 'Cairn has no other operators';
+  if (name.startsWith('$')) return 'Cairn has no other operators. To match an object with this member, use $eq';
   const inner = isJsonPath(path.text) ? jsonPathTo([...path.steps, name]) : path.canonical + pointerTo([name]);
   return `Give the member a path of its own, such as ${JSON.stringify(shortened(inner))}`;
 }
@@ -271,13 +281,4 @@ function otherRemedy(name: string, path: Path): string {
 function tooManyConditions(where: string): Error {
   const remedy = 'Use $in for many values of one path';
   return queryTooLarge(where, `a filter may have at most ${MAX_CONDITIONS} conditions. ${remedy}`);
-}
-
-/** What to write in place of an operand that is an object with these members. */
-function objectRemedy(names: readonly string[]): string {
-  if (names.includes(''))
-    return 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes';
-  const bare = names.find((name) => OPERATORS.split(/, | or /).includes(`$${name}`));
-  const byPath = 'Compare each member by its path, as in {"address.city":"Oslo"}';
-  return bare === undefined ? byPath : `${byPath}, or write $${bare} for the operator`;
 }

@@ -3,6 +3,7 @@
 import { parseJsonString } from '../../../base/chosen-names.js';
 import { NumberParts } from './number-parts.js';
 import { compareStrings, hasEscapes } from './strings.js';
+import { compareOrdered } from './time.js';
 
 export type Kind = 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object';
 
@@ -46,8 +47,22 @@ export function stringAt(bytes: Uint8Array, start: number, end: number): string 
   return textAt(bytes, start + 1, end - 1);
 }
 
-/** Compares in the order of `sort`, but looks at all bytes and digits. Containers tie. */
+/** Compares in the order of `sort`, but looks at all bytes and digits. Containers tie, as do equal instants. */
 export function compareValues(
+  a: Uint8Array,
+  aStart: number,
+  aEnd: number,
+  b: Uint8Array,
+  bStart: number,
+  bEnd: number,
+): number {
+  const areStrings = rankAt(a, aStart) === Rank.string && rankAt(b, bStart) === Rank.string;
+  if (areStrings) return compareOrdered(a, aStart, aEnd, b, bStart, bEnd);
+  return compareAsText(a, aStart, aEnd, b, bStart, bEnd);
+}
+
+/** Compares times like other strings, so that only containers and equal values tie. */
+export function compareAsText(
   a: Uint8Array,
   aStart: number,
   aEnd: number,

@@ -1,7 +1,7 @@
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { VarintReader } from '../../codec/varint.js';
 import { decimal } from '../decimal.js';
-import { compareValues, stringAt, textAt } from '../filter/values.js';
+import { compareAsText, compareValues, stringAt, textAt } from '../filter/values.js';
 import { numberText } from './number-text.js';
 import { type Measure, MEASURE_BYTES, writeSized, writeUnsigned } from './partial.js';
 import { beginsNumber } from './short-number.js';
@@ -28,8 +28,7 @@ export class Extreme implements Measure {
     if (bytes[start] !== QUOTE && !beginsNumber(bytes[start]!)) return;
     const length = end - start;
     this.bytes = Math.max(this.bytes, MEASURE_BYTES - SHORT_BYTES + length);
-    if (this.#length > 0 && this.#direction * compareValues(bytes, start, end, this.#best, 0, this.#length) <= 0)
-      return;
+    if (this.#length > 0 && this.#direction * this.#compareToBest(bytes, start, end) <= 0) return;
     if (length > this.#best.length) this.#best = new Uint8Array(length);
     for (let i = 0; i < length; i++) this.#best[i] = bytes[start + i]!;
     this.#length = length;
@@ -50,5 +49,13 @@ export class Extreme implements Measure {
     if (this.#length === 0) return 'null';
     if (this.#best[0] === QUOTE) return JSON.stringify(stringAt(this.#best, 0, this.#length));
     return numberText(decimal(textAt(this.#best, 0, this.#length)));
+  }
+
+  /** The text decides between equal instants, so that the result does not depend on the order of the values. */
+  #compareToBest(bytes: Uint8Array, start: number, end: number): number {
+    const order = compareValues(bytes, start, end, this.#best, 0, this.#length);
+    return order !== 0 || bytes[start] !== QUOTE
+      ? order
+      : compareAsText(bytes, start, end, this.#best, 0, this.#length);
   }
 }

@@ -1,5 +1,6 @@
 // The key of a group is the JSON text of its `by` values, with a line feed after each. Every value is in canonical
 // form, so two keys have the same bytes exactly when their values are equal.
+import { compareBytes } from '../../../base/bytes.js';
 import { BACKSLASH, LINE_FEED, POINT, QUOTE, ZERO } from '../../codec/json-scan.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import { decimal } from '../decimal.js';
@@ -123,7 +124,7 @@ export class KeyPart {
 
 /**
  * Compares value by value in the order of `sort`, but without truncating long strings and numbers. Bit n of
- * `descending` reverses the order of value n.
+ * `descending` reverses the order of value n. The bytes decide between keys that differ only in the spelling of times.
  */
 export function compareGroupKeys(a: Uint8Array, b: Uint8Array, descending: number): number {
   for (let aStart = 0, bStart = 0, bit = 1; aStart < a.length; bit <<= 1) {
@@ -134,7 +135,7 @@ export function compareGroupKeys(a: Uint8Array, b: Uint8Array, descending: numbe
     aStart = aEnd + 1;
     bStart = bEnd + 1;
   }
-  return 0;
+  return compareBytes(a, b);
 }
 
 export function byJson(key: Uint8Array): string {

@@ -21,6 +21,11 @@ export interface Selection {
   readonly index: string | boolean | null;
   readonly explain: boolean;
   readonly timeoutMs: number;
+  /**
+   * The node that runs the query sets this, so that all nodes match and rank alike. Without it, times are ordered as text
+   * and all arrays tie, as in a text index (database/indexes/conversion.ts).
+   */
+  readonly ordersTimes?: true;
 }
 
 export interface SortPath {

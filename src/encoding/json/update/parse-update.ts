@@ -5,9 +5,9 @@ import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/err
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
 import { safeIntegerOf } from '../decimal.js';
 import { TextValue } from '../draft.js';
+import { foreignTimeOf } from '../filter/foreign-time.js';
 import { FilterParser } from '../filter/parse-filter.js';
 import { parsePath, type Path } from '../filter/path.js';
-import { timeOffsetOf } from '../filter/time-offset.js';
 import type { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import type { Modifier } from './operators.js';
@@ -95,8 +95,8 @@ class UpdateParser {
       case '$max': {
         if (text.isObject(value) || text.isArray(value))
           throw this.#unexpected(value, where, 'a value with an order, such as a number or a string');
-        if (text.isString(value) && timeOffsetOf(text.string(value)) !== null)
-          throw this.#unexpected(value, where, 'a time in ISO 8601 and UTC, because strings are compared as text');
+        const problem = text.isString(value) ? foreignTimeOf(text.string(value)) : null;
+        if (problem !== null) throw refusal(where, problem);
         return { op, path, operand };
       }
       case '$push':

@@ -4,7 +4,7 @@
 
 import { validateJson } from '../../codec/json-scan.js';
 import { Container, Item, newName, TextValue } from '../draft.js';
-import { pathsOfFilter } from '../filter/filter.js';
+import { conditionsOf } from '../filter/filter.js';
 import type { PathStep } from '../filter/path.js';
 import { JsonText } from '../json-text.js';
 import { ABSENT_MEMBER, REPEATED } from '../member-finder.js';
@@ -39,7 +39,7 @@ export class Update {
     for (const modifier of this.#modifiers) {
       this.#levels = Math.max(this.#levels, modifier.path.steps.length + levelsBelowPath(modifier));
       if (modifier.op === '$pull' && modifier.condition)
-        this.#conditions += pathsOfFilter(modifier.condition.filter).length;
+        this.#conditions += conditionsOf(modifier.condition.filter).length;
     }
   }
 

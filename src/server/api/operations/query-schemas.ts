@@ -119,13 +119,17 @@ export const INDEX_DEFINITION = object({
   },
 });
 
-export const INDEX = object({
-  name: string,
-  ...(INDEX_DEFINITION.properties as Record<string, Schema>),
-  state: { enum: ['building', 'ready'] },
-  readyPartitions: integer,
-  partitions: integer,
-});
+export const INDEX = object(
+  {
+    name: string,
+    ...(INDEX_DEFINITION.properties as Record<string, Schema>),
+    state: { enum: ['building', 'ready'] },
+    readyPartitions: integer,
+    partitions: integer,
+    convertedPartitions: { ...integer, description: 'present while an index of an earlier release is converted' },
+  },
+  ['name', 'prefix', 'fields', 'state', 'readyPartitions', 'partitions'],
+);
 
 export const PLAN = object(
   {

@@ -4,8 +4,9 @@
 //
 // database/commands/index-rows.ts describes the rows. These prefixes are in the filter:
 //
-//   irregular row   the header: the index id and the kind of row
 //   regular row     the header with the first field, and the header with all fields
+//   displaced row   the header, and the header with the first field
+//   any other row   the header: the index id and the kind of row
 
 import { xxHash32 } from '../../../base/hash.js';
 import { orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
@@ -13,10 +14,12 @@ import { readSpace, replicaOf, SPACE_BYTES } from '../row-key.js';
 import { mayContain, rowHash } from './bloom-filter.js';
 import type { RowHashes } from './row-hashes.js';
 
-/** The header of an index row is the index id as u32, and one of the two kinds. */
+/** The header of an index row is the index id as u32, and one of these kinds. */
 export const INDEX_HEADER_BYTES = 5;
 export const IRREGULAR_ROW = 0;
 export const REGULAR_ROW = 1;
+export const DISPLACED_ROW = 2;
+export const SPELLED_ROW = 3;
 
 /** False only if the filter's table has no live row with the prefix in this space. `hash` is the prefix's xxHash32. */
 export function mayContainPrefix(filter: Uint8Array, space: number, hash: number): boolean {
@@ -55,7 +58,7 @@ export class IndexPrefixes {
       const userKeyLength = (record[recordEnd - 2]! << 8) | record[recordEnd - 1]!;
       shortEnd = orderKeyEnd(rowKey, fieldsStart);
       longEnd = keyStart + keyLength - userKeyLength;
-    }
+    } else if (rowKey[fieldsStart - 1] === DISPLACED_ROW) longEnd = orderKeyEnd(rowKey, fieldsStart);
     const shortHash = xxHash32(rowKey, start, shortEnd - start);
     const longHash = longEnd > shortEnd ? xxHash32(rowKey, start, longEnd - start) : shortHash;
     const isNewSpace = space !== this.#space;

@@ -85,7 +85,7 @@ test('a cursor with any bytes as its rank shows only keys of the prefix that mat
       Array(258).fill(0x40),
     ] as number[][]) {
       const after = { fields: Uint8Array.from(fields), key: Buffer.alloc(fields.length * 10 + 1, 0xff) };
-      const cursor = encodeQueryCursor({ revision, order: request.sort, after }, request);
+      const cursor = encodeQueryCursor({ revision, order: request.sort, after }, { ...request, ordersTimes: true });
       for (const key of keysOf(await world.run(query(world.service, { ...json, cursor }))))
         assert.ok(matching.includes(key));
     }

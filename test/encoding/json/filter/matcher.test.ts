@@ -73,7 +73,7 @@ test('many conditions on a huge array are too slow, and a few are not', () => {
 test('order keys have the bytes that index rows on disk have', () => {
   const numbers = ['-12.5', '0', '12', '0.001', '1e200', '1e-200'].map((number) => ({ number }));
   assert.deepEqual(
-    [null, false, true, ...numbers, 'a\0é'].map((operand) => Buffer.from(operandKey(operand)).toString('hex')),
+    [null, false, true, ...numbers, 'a\0é'].map((operand) => Buffer.from(operandKey(operand, true)).toString('hex')),
     '10 20 21 307ddc9f 31 32822300 327e20 32ff080000000000c920 320107ffffffffff3920 406201c4aa00'.split(' '),
   );
 });

@@ -9,6 +9,7 @@ import {
   MAX_ORDER_KEY_BYTES,
   NUMBER_KEYS,
   orderKeyEnd,
+  sortValueOf,
   STRING_KEYS,
   writeOrderKey,
   writeSortKey,
@@ -39,7 +40,7 @@ function stored(text: string): [bytes: Uint8Array, start: number, end: number] {
 
 function keyOf(text: string): Buffer {
   const key = Buffer.alloc(MAX_ORDER_KEY_BYTES);
-  return key.subarray(0, writeOrderKey(...stored(text), key, 0));
+  return key.subarray(0, writeOrderKey(...stored(text), key, 0, true));
 }
 
 test('a filter matches the values that the model matches', () => {
@@ -74,8 +75,10 @@ test('one reader finds the values and sort keys of all its paths', () => {
       const values = Array.from({ length: found.count }, (_, i) => textAt(found.bytes, found.start(i), found.end(i)));
       const { isMissing, hasArray } = found;
       assert.deepEqual({ values, isMissing, hasArray }, modelValues(text, path), `${path} in ${text}`);
-      const ascending = keyOf(modelSortValue(text, path));
-      assert.deepEqual(key.subarray(0, writeSortKey(found, key, 0)), ascending);
+      const isDescending = run % 2 === 0;
+      const ascending = keyOf(modelSortValue(text, path, isDescending));
+      const end = writeSortKey(found, sortValueOf(found, isDescending), key, 0, true);
+      assert.deepEqual(key.subarray(0, end), ascending, `${path} in ${text}`);
       const descending = key.subarray(0, ascending.length);
       invert(descending, 0, descending.length);
       assert.ok(descending.equals(ascending.map((byte) => 255 - byte)));

@@ -3,7 +3,26 @@
 import type { SimRandom } from '../../../../sim/ports/sim-random.js';
 
 const NAMES = ['"a"', '"a"', '"b"', '"b"', '"\\u0061"', '"ab"', '"0"', '""', '"é"', '"\\u00E9"', '"\\ud800"', '"a.b"'];
-const NAMED_PATHS = ['a', 'a', 'b', 'a.a', 'a.b', '/a/b', 'b.a', 'a.b.a', 'a.0', '', '/', 'é', '\ud800', '/a.b'];
+const NAMED_PATHS = [
+  'a',
+  'a',
+  'b',
+  'a.a',
+  'a.b',
+  '/a/b',
+  'b.a',
+  'a.b.a',
+  'a.0',
+  '0',
+  '1.a',
+  'a.0.0',
+  'a.1.b',
+  '',
+  '/',
+  'é',
+  '\ud800',
+  '/a.b',
+];
 const POSITION_PATHS = ['$[0]', '$[1].a', '$.a[1]', '$.a[0]', '$.a[0].b', '$.a.b[0]', '$.b[0][1]', '$["a.b"][0]'];
 export const PATHS = [...NAMED_PATHS, ...POSITION_PATHS];
 
@@ -16,7 +35,22 @@ const NUMBERS = [
   `1.${'0'.repeat(300)}1`,
   `1.${'0'.repeat(300)}`,
 ];
+/** One instant in several spellings, its neighbours, and strings that only look like times. */
+const TIMES = [
+  ...['00Z', '00.000Z', '00.5Z', '00.0000001Z', '00.00000010+00:00', '00', '00.5', '61Z'].map(
+    (end) => `2027-01-09T10:00:${end}`,
+  ),
+  ...[
+    '2027-01-09T19:00:00+09:00',
+    '2027-01-09T19:00:00\\u002B09:00',
+    '2027-01-08 23:00:01-11:00',
+    '2027-01-09t09:59:60z',
+  ],
+  ...['2027-01-09', '2027-02-30T00:00:00Z', '9999-12-31T23:59:59-05:00', '0000-01-01T00:00:00+01:00', ':'],
+];
+const CONTAINERS = ['[]', '{}', '[1]', '[1.0,2]', '[null]', '["a"]', '[[1]]', '{"a":1}', '{"b":null}', '{"b":2,"a":1}'];
 const STRINGS = [
+  ...TIMES,
   ...['', 'a', '\\u0061', 'A', 'ab', 'a\\u0062', 'b', 'ba', 'a\\u0000', '\\u0000', 'a\\n', 'a\\u000a', '\\"', '\\\\'],
   ...['/', '\\/', '}', '],', 'a.b', 'é', '\\u00e9', '\uffff', '😀', '\\ud83d\\ude00', '\\ud83d', '\\ude00\\ud83d'],
   ...[254, 255, 256].flatMap((count) => ['', 'a', 'b', 'é', '\\u00e8'].map((end) => 'a'.repeat(count) + end)),
@@ -53,7 +87,7 @@ export class RandomJson {
     const names = this.#distinct(depth > 0 ? [...PATHS, '$and', '$or', '$or'] : PATHS);
     const clause = (name: string): string => {
       if (name === '$and' || name === '$or') return `[${this.#list(1, 3, () => this.filter(depth - 1))}]`;
-      return this.#below(4) === 0 ? this.scalar() : this.#operators(depth);
+      return this.#below(4) === 0 ? this.#equal() : this.#operators(depth);
     };
     return `{${names.map((name) => `${JSON.stringify(name)}:${clause(name)}`).join()}}`;
   }
@@ -65,14 +99,18 @@ export class RandomJson {
   }
 
   #operand(operator: string, depth: number): string {
-    if (operator === '$eq' || operator === '$ne') return this.scalar();
-    if (operator === '$in' || operator === '$nin') return `[${this.#list(0, 8, () => this.scalar())}]`;
-    if (operator === '$all') return `[${this.#list(0, 2, () => this.scalar())}]`;
+    if (operator === '$eq' || operator === '$ne') return this.#equal();
+    if (operator === '$in' || operator === '$nin') return `[${this.#list(0, 8, () => this.#equal())}]`;
+    if (operator === '$all') return `[${this.#list(0, 2, () => this.#equal())}]`;
     if (operator === '$size') return String(this.#below(3));
     if (operator === '$exists') return this.pick(['true', 'false']);
     if (operator === '$regex') return JSON.stringify(this.pick(PATTERNS));
     if (operator === '$elemMatch' && this.#below(2) === 0) return this.filter(depth - 1);
     return operator === '$not' || operator === '$elemMatch' ? this.#operators(depth - 1) : this.#rangeEnd();
+  }
+
+  #equal(): string {
+    return this.#below(4) === 0 ? this.pick(CONTAINERS) : this.scalar();
   }
 
   #rangeEnd(): string {

@@ -20,7 +20,7 @@ const SCALARS = [null, true, 0, 1, -1.5, 1e200, '', 'a', 'a\0', 'ab', 'x'.repeat
 type Scalar = (typeof SCALARS)[number];
 
 function prefixOf(fields: readonly Scalar[]): Uint8Array {
-  const keys = fields.map((field) => operandKey(typeof field === 'number' ? { number: String(field) } : field));
+  const keys = fields.map((field) => operandKey(typeof field === 'number' ? { number: String(field) } : field, true));
   return Buffer.concat([INDEX.regularStart, ...keys]);
 }
 

@@ -1,0 +1,79 @@
+// A *text index*, from before cluster version 22, has times as text. It cannot serve a query that orders times, and
+// queries must not fail while it is rebuilt. So a *conversion* changes the schema set three times:
+//
+// 1. Each text index gets a *successor* with the same name, which is built like any index. Users do not see it.
+// 2. When all successors are ready, the set stores the *switch*. From then on, queries order times.
+// 3. One history window later, the text indexes are removed. Until then, they serve older read timestamps and cursors.
+
+import type { Revision } from '../../base/times.js';
+import type { IndexDefinition } from '../commands/index-rows.js';
+import type { SchemaSet } from '../schemas/schema-set.js';
+
+export interface IndexSwitch {
+  /** The successors are whole from this read timestamp on. */
+  readonly revision: Revision;
+  /** The wall time at which the text indexes are removed. */
+  readonly endsAtMs: number;
+}
+
+export function isTextIndex({ ordersTimes }: IndexDefinition): boolean {
+  return ordersTimes !== true;
+}
+
+/** The indexes that users see: the text indexes before the switch, and otherwise the others. */
+export function indexesInService(set: SchemaSet | null): readonly IndexDefinition[] {
+  const indexes = set?.indexes ?? [];
+  const usesText = awaitsSwitch(set);
+  return indexes.filter((each) => isTextIndex(each) === usesText);
+}
+
+/** The read timestamp from which queries order times. `hasVersion` is true from cluster version 22 on. */
+export function ordersTimesFrom(set: SchemaSet | null, hasVersion: boolean): Revision {
+  if (awaitsSwitch(set)) return Infinity;
+  return set?.switched?.revision ?? (hasVersion || set?.indexes?.[0] !== undefined ? 0 : Infinity);
+}
+
+/** Gives a new index the kind of the indexes in service. */
+export function kindOfNewIndex(set: SchemaSet | null, hasVersion: boolean): Pick<IndexDefinition, 'ordersTimes'> {
+  return ordersTimesFrom(set, hasVersion) === Infinity ? {} : { ordersTimes: true };
+}
+
+export function successorOf(set: SchemaSet | null, { name }: IndexDefinition): IndexDefinition | undefined {
+  return set?.indexes?.find((each) => each.name === name && !isTextIndex(each));
+}
+
+export function hasConversionLeft(set: SchemaSet | null): boolean {
+  return awaitsSwitch(set) || set?.switched !== undefined;
+}
+
+/**
+ * Returns the set after the next step, or null if no step is due. `wholeFrom` has the revision of each index that is
+ * ready in all partitions, by id (rule switch-after-successors).
+ */
+export function converted(
+  set: SchemaSet | null,
+  wholeFrom: ReadonlyMap<number, Revision>,
+  nowMs: number,
+  windowMs: number,
+): SchemaSet | null {
+  if (set === null || !hasConversionLeft(set)) return null;
+  const { epoch, indexes = [], switched, ...rest } = set;
+  const successors = indexes.filter((each) => !isTextIndex(each));
+  if (switched !== undefined)
+    return nowMs < switched.endsAtMs ? null : { ...rest, epoch: epoch + 1, indexes: successors };
+  const added = indexes
+    .filter((each) => successorOf(set, each) === undefined)
+    .map((each, i): IndexDefinition => ({ ...each, id: epoch + 1 + i, ordersTimes: true }));
+  if (added.length > 0) return { ...set, epoch: epoch + added.length, indexes: [...indexes, ...added].sort(byName) };
+  const revision = Math.max(...successors.map(({ id }) => wholeFrom.get(id) ?? Infinity));
+  if (revision === Infinity) return null;
+  return { ...set, epoch: epoch + 1, switched: { revision, endsAtMs: nowMs + windowMs } };
+}
+
+function awaitsSwitch(set: SchemaSet | null): boolean {
+  return set?.switched === undefined && set?.indexes?.some(isTextIndex) === true;
+}
+
+function byName(a: IndexDefinition, b: IndexDefinition): number {
+  return a.name === b.name ? a.id - b.id : a.name < b.name ? -1 : 1;
+}

@@ -1,0 +1,23 @@
+import { nameKey } from '../../../base/chosen-names.js';
+import { canonicalText, fingerprintOf } from '../equal.js';
+import { JsonText } from '../json-text.js';
+
+/** The objects and arrays among the operands of an equality. It compares them as `$addToSet` does. */
+export class ContainerSet {
+  readonly #fingerprints = new Set<number>();
+  readonly #texts = new Set<string>();
+
+  constructor(operands: readonly string[]) {
+    for (const operand of operands) {
+      const text = new JsonText(Buffer.from(operand));
+      this.#fingerprints.add(fingerprintOf(text, 0));
+      this.#texts.add(nameKey(canonicalText(text, 0)));
+    }
+  }
+
+  /** Whether the value at a span equals an operand. The fingerprint spares most values the costly canonical text. */
+  has(bytes: Uint8Array, start: number, end: number): boolean {
+    const text = new JsonText(bytes.subarray(start, end));
+    return this.#fingerprints.has(fingerprintOf(text, 0)) && this.#texts.has(nameKey(canonicalText(text, 0)));
+  }
+}

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { compareSpecOf } from '../../../../src/database/commands/compare.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
+import { Update } from '../../../../src/encoding/json/update/update.js';
+
+function comparisonProblem(operator: '<' | '=', bound: unknown) {
+  const [key, value] = [hashKey(Buffer.from('k'), 1), Buffer.from(JSON.stringify(bound))];
+  const compare = { target: 'value', key, operator, value, path: '' } as const;
+  return compareSpecOf(compare).validate(compare, { maxValueBytes: 1000, maxEntryBytes: 1000 });
+}
+
+const updateOf = (op: string, bound: unknown) => new Update(Buffer.from(JSON.stringify({ [op]: { at: bound } })));
+
+test('every call refuses a bound with an offset or a weekday that is not in RFC 3339, but a stored filter keeps it', () => {
+  const message = /is not in RFC 3339/;
+  for (const bound of [
+    '2027-01-01T09:00:00+0900',
+    '2026-12-31T23:45:00.5-0030',
+    '2027-01-01 09:00:00.123456+09',
+    '2027-01-01 05:30:00 +0530',
+    '2027-01-01 09:00:00 +0900 JST',
+    '2027-01-01T09:00+09:00[Asia/Tokyo]',
+    'Fri, 01 Jan 2021 00:00:00 GMT',
+    'Fri, 1 Jan 2021 09:00:00 +0900',
+    'Fri Jan 01 2021 09:00:00 GMT+0900 (Japan Standard Time)',
+  ]) {
+    const nested = { $or: [{ n: 1 }, { a: { $elemMatch: { at: { $not: { $gt: bound } } } } }] };
+    for (const filter of [...['$gt', '$gte', '$lt', '$lte'].map((op) => ({ at: { [op]: bound } })), nested]) {
+      const text = JSON.stringify(filter);
+      assert.throws(() => parseFilterText(text), { code: 'invalid_query', message });
+      parseFilterText(text, true);
+    }
+    for (const op of ['$min', '$max']) assert.throws(() => updateOf(op, bound), { code: 'invalid_request', message });
+    assert.match(comparisonProblem('<', bound)?.message ?? '', message);
+    parseFilterText(JSON.stringify({ at: bound }));
+    assert.equal(comparisonProblem('=', bound), null);
+  }
+});
+
+test('every call accepts times in RFC 3339, times in UTC, times without a zone and other strings', () => {
+  const times = ['2027-01-01T09:00:00+09:00', '2027-01-01 00:00:00+00', '2027-01-01T09:00:00', '2027-01-01'];
+  const others = ['2027-01-01T09:00:00-0001', '2027-01-01 09:00-17:00', 'Fri', 'Sun, 1 Jan', 5];
+  for (const bound of [...times, ...others]) {
+    parseFilterText(JSON.stringify({ at: { $lt: bound } }));
+    updateOf('$max', bound);
+    assert.equal(comparisonProblem('<', bound), null);
+  }
+});
