@@ -1,5 +1,5 @@
 // Paths into values, as queries name them, and lists of paths as one line of text.
-import { spellingRemedyOf } from '../../encoding/json/filter/path-spelling.js';
+import { spellingRemedyOf } from '../../encoding/text/path-spelling.js';
 import { elements, members } from '../json/text.js';
 
 /** A path with dots if the names allow it, and otherwise a JSON pointer. No names: the whole value. */

@@ -2,7 +2,7 @@
 // that read return the whole member in front of the first position, and the node that runs the query projects the page.
 
 import { JsonText } from '../../encoding/json/json-text.js';
-import { parsePath, positionOf, type Path } from '../../encoding/json/filter/path.js';
+import { parsePath, positionOfStep, type Path } from '../../encoding/json/filter/path.js';
 import { findValue } from '../../encoding/json/find.js';
 import { parsePointer, pointerTo } from '../../encoding/json/pointer.js';
 import { Projection } from '../../encoding/json/query/projection.js';
@@ -13,11 +13,11 @@ const VALUE = parsePointer('/value');
 const PAGE_LEVELS = 3;
 
 export function hasPosition({ steps }: Path): boolean {
-  return steps.some((step) => positionOf(step) !== null);
+  return steps.some((step) => positionOfStep(step) !== null);
 }
 
 export function beforePosition(path: Path): Path {
-  const first = path.steps.findIndex((step) => positionOf(step) !== null);
+  const first = path.steps.findIndex((step) => positionOfStep(step) !== null);
   return first === -1 ? path : parsePath(pointerTo(path.steps.slice(0, first).map(String)), '/fields');
 }
 

@@ -3,7 +3,7 @@
 
 import { errorOrThrow } from '../../base/errors.js';
 import { parsePath } from '../../encoding/json/filter/path.js';
-import { spellingRemedyOf } from '../../encoding/json/filter/path-spelling.js';
+import { spellingRemedyOf } from '../../encoding/text/path-spelling.js';
 import { pointerTo } from '../../encoding/json/pointer.js';
 import type { RouteRequest } from '../runtime/types.js';
 import type { InputSpec, PushJson, VersionJson } from './model-json.js';

@@ -80,7 +80,7 @@ async function usesOf(world: Awaited<ReturnType<typeof start>>, name: string, ro
   const projected = projectedOf(1);
 
   const keys = async (options: object): Promise<string[]> =>
-    (await cairn.queryPage({ prefix, ...options })).items.map(({ key }) => key as string);
+    (await cairn.queryPage({ prefix, ...options })).items.map(({ key }) => key);
   const valueAt = async (key: string): Promise<unknown> => (await cairn.get(key))!.value;
   const firstEvent = async (options: object): Promise<unknown> => {
     for await (const event of cairn.watch({ prefix, initial: true, ...options }))

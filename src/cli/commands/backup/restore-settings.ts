@@ -7,7 +7,7 @@ import * as calls from '../../../client/management/calls.js';
 import { fieldPath, type IndexDefinition } from '../../../database/commands/index-rows.js';
 import { parseIndexDefinition, withDefinition } from '../../../database/index-catalog/index-definitions.js';
 import { literalSpelling } from '../../../encoding/json/filter/path.js';
-import { spellingRemedyOf } from '../../../encoding/json/filter/path-spelling.js';
+import { spellingRemedyOf } from '../../../encoding/text/path-spelling.js';
 import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
 import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { ConflictError, MirrorError } from '../../../client/errors.js';

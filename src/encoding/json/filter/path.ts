@@ -1,7 +1,7 @@
 import { errorOrThrow } from '../../../base/errors.js';
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
 import { arrayIndex, parsePointer, pointerTo, shortened } from '../pointer.js';
-import { spellingRemedyOf } from './path-spelling.js';
+import { spellingRemedyOf } from '../../text/path-spelling.js';
 import { invalidQuery } from './refusal.js';
 
 /** A number is a position in an array. A string names a member, and its digits are also a position where it meets an array. */
@@ -42,7 +42,7 @@ export function literalSpelling({ steps, canonical }: Path): string {
 }
 
 /** The element that a step selects where it meets an array. */
-export function positionOf(step: PathStep): number | null {
+export function positionOfStep(step: PathStep): number | null {
   return typeof step === 'number' ? step : arrayIndex(step);
 }
 

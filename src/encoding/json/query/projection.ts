@@ -8,7 +8,7 @@ import { CLOSE_BRACKET, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../codec/json
 import { copyBytes, equalRanges } from '../../../base/bytes.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { ItemView, StoredVersion } from '../../codec/versions.js';
-import { positionOf, type Path, type PathStep } from '../filter/path.js';
+import { positionOfStep, type Path, type PathStep } from '../filter/path.js';
 import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.js';
 import { bytesOfString, unescapeInto } from '../filter/strings.js';
 
@@ -57,7 +57,7 @@ class Field {
   /** Adds the step if it is new. */
   add(step: PathStep): Field {
     const name = typeof step === 'string' ? bytesOfString(step) : null;
-    const position = positionOf(step);
+    const position = positionOfStep(step);
     const others = position === null ? [] : (this.elements.get(position) ?? []);
     const known = name === null ? others.find((other) => other.name === NO_NAME) : this.child(name, name.length);
     if (known) return known;

@@ -5,7 +5,7 @@
 
 import type { PathReader } from '../filter/path-reader.js';
 import type { PathValues } from '../filter/path-values.js';
-import { positionOf, type Path } from '../filter/path.js';
+import { positionOfStep, type Path } from '../filter/path.js';
 import { invalidQuery } from '../filter/refusal.js';
 import { shortened } from '../pointer.js';
 import type { AggregateRequest } from './request.js';
@@ -28,7 +28,7 @@ export class SharedArrays {
       const depth = sharedDepthOf(a, b);
       if (depth < 0) return;
       const numerals = [a, b]
-        .filter(({ steps }) => depth < steps.length && positionOf(steps[depth]!) !== null)
+        .filter(({ steps }) => depth < steps.length && positionOfStep(steps[depth]!) !== null)
         .map(({ steps }) => reader.add({ steps: steps.slice(0, depth + 1) }));
       this.#parents.push({ parts, paths: [a, b], values: reader.add({ steps: a.steps.slice(0, depth) }), numerals });
     };

@@ -2,7 +2,7 @@
 // that is missing, an element of another type and a wrong length are all `invalid_input`.
 
 import { parseJsonText } from '../../../base/parse-json.js';
-import { parseStoredPath, positionOf, type PathStep } from '../../../encoding/json/filter/path.js';
+import { parseStoredPath, positionOfStep, type PathStep } from '../../../encoding/json/filter/path.js';
 import type { InputSpec } from '../model-json.js';
 import { foundText, invalidInput, isObject, type Refusal } from '../refusal.js';
 import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.js';
@@ -70,7 +70,7 @@ function partAt(value: unknown, steps: readonly PathStep[]): unknown {
   let part = value;
   for (const [i, step] of steps.entries()) {
     if (Array.isArray(part)) {
-      const position = positionOf(step);
+      const position = positionOfStep(step);
       const hasMember = part.some((element) => memberOf(element, step) !== undefined);
       if (position === null || hasMember) return part.map((element) => partAt(element, steps.slice(i)));
       part = part[position];

@@ -55,7 +55,7 @@ test('a number selects the members of that name in the objects of an array', () 
   assert.equal(project('{"a":[{"2026":1},7,{"2027":2}]}', 'a.2027'), '{"a":[{},{"2027":2}]}');
 });
 
-test('each path selects the same in the projected value as in the stored value', () => {
+test('each path selects the same in the projected value as in the stored value', async () => {
   const { json } = fc.letrec((tie) => ({
     json: fc.oneof(
       { maxDepth: 4 },
@@ -75,7 +75,7 @@ test('each path selects the same in the projected value as in the stored value',
     reader.read(bytes, 0, bytes.length);
     return Array.from({ length: values.count }, (_, i) => value.slice(values.start(i), values.end(i)));
   };
-  fc.assert(
+  await fc.assert(
     fc.property(json, paths, (value, fields) => {
       const stored = JSON.stringify(value);
       const projected = JSON.stringify(JSON.parse(project(stored, ...fields)));

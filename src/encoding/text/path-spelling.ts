@@ -2,8 +2,8 @@
 // select nothing. The rule: outside a JSON pointer or quotes, a path may not be written as another store writes an array
 // selector, a list of paths or a sort direction. The rule depends only on the text, so every call gives the same answer.
 
-import { shortened } from '../pointer.js';
-
+/** A path may have a megabyte. */
+const MAX_SHOWN_CHARACTERS = 200;
 /** Most paths match this, and need no other test. */
 const ORDINARY = /^[\w.]*$/;
 /** A comma between parentheses is part of a name, as in `Weight (kg, net)`. */
@@ -30,7 +30,7 @@ export function spellingRemedyOf(text: string): string | null {
   const plain = names.replaceAll(WILDCARD, '').replaceAll(POSITION, '.$1');
   if (OTHER_SELECTOR.test(plain)) return 'Select an element by its position from 0, as in "items.0.sku"';
   if (plain === names) return null;
-  const right = JSON.stringify(shortened(plain.replace(/^\./, '')));
+  const right = JSON.stringify(plain.replace(/^\./, '').slice(0, MAX_SHOWN_CHARACTERS));
   if (names.search(WILDCARD) === -1) return `Write ${right}`;
   const exceptions = 'Only a field of an index ends with "[]", and an update needs a position, as in "items.0.sku"';
   return `Write ${right}, which selects all elements. ${exceptions}`;
