@@ -76,10 +76,10 @@ test('an update by a filter changes each key once for its run id, in the client 
   const change = { prefix: 'many:', filter: { n: { $gt: 1 } }, update: { $inc: { 'a.b': 1 } } };
   const { runId } = await cairn.updateMany({ ...change, dryRun: true });
   for (let run = 0; run < 2; run++) await cairn.updateMany({ ...change, runId });
-  const { code, err } = await cli('patch --prefix many: --filter {} {$inc:{"a.b":1}} --yes');
+  const { code, err } = await cli('update --prefix many: --filter {} {$inc:{"a.b":1}} --yes');
   assert.equal(code, 0, err);
   assert.match(err, /--run-id/);
-  assert.equal((await cli('patch --prefix many: --filter {} {"$inc":{"a.b":1}} --yes --upsert')).code, 2);
+  assert.equal((await cli('update --prefix many: --filter {} {"$inc":{"a.b":1}} --yes --upsert')).code, 2);
   const values = (await cairn.getMany<{ a: { b: number } }>(['many:1', 'many:2', 'many:3'])).map((each) => each!.value);
   assert.deepEqual(
     values.map(({ a }) => a.b),
@@ -130,9 +130,9 @@ test('txn appends only if its filter matches, and a transaction names txn for an
   );
 });
 
-test('the commands patch, append and txn update and append', async () => {
-  assert.equal((await cli('patch c:{1} {"$push":{"members":"ann"}}')).code, 3);
-  assert.equal((await cli('patch c:{1} {"$push":{"members":"ann"}} --upsert')).err, '');
+test('the commands update, append and txn update and append', async () => {
+  assert.equal((await cli('update c:{1} {"$push":{"members":"ann"}}')).code, 3);
+  assert.equal((await cli('update c:{1} {"$push":{"members":"ann"}} --upsert')).err, '');
   const { out } = await cli('append c:{1}: {"n":1.50} --counter last:{1} --ttl 1h');
   assert.match(out, /^\{"key":"c:\{1\}:0{15}1","number":1,"revision":\d+\}\n$/);
   assert.match((await cli(`get ${numbered('c:{1}:', 1)}`)).out, /"value":\{"n":1\.50\},.*expiresAt/);
@@ -143,7 +143,7 @@ test('the commands patch, append and txn update and append', async () => {
       compare: [{ key: 'c:{1}', filter: { members } }],
       success: [
         { op: 'append', prefix: 'c:{1}:', counter: 'last:{1}', value: 3, ttl: '1h' },
-        { op: 'patch', key: 'stats:{1}', patch: { $inc: { posts: 1 } }, upsert: true },
+        { op: 'update', key: 'stats:{1}', update: { $inc: { posts: 1 } }, upsert: true },
       ],
     });
   assert.equal((await cli('txn', txn('bob'))).code, 4);
