@@ -4,7 +4,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Setting } from '../../replication/cluster/settings.js';
 import type { SchemaSet } from '../schemas/schema-set.js';
-import { converted, hasConversionLeft, isTextIndex } from './conversion.js';
+import { converted, hasConversionLeft, isTextIndex } from '../index-catalog/conversion.js';
 
 export interface IndexConverterOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger' | 'features'> {
   readonly setting: Setting<SchemaSet>;
@@ -17,7 +17,7 @@ type WholeFrom = (ids: readonly number[]) => Promise<ReadonlyMap<number, Revisio
 const INTERVAL_MS = 1_000;
 
 /**
- * Takes the steps of conversion.ts while this node leads the meta group. All progress is in the schema set, so any later
+ * Takes the steps of a conversion while this node leads the meta group. All progress is in the schema set, so any later
  * leader continues. A mirror converts its own indexes. Without a text index, no timer runs.
  */
 export class IndexConverter {

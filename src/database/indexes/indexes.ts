@@ -11,7 +11,7 @@ import { withCatalogFence, type CatalogFence } from '../schemas/catalog-fence.js
 import { ChangeLog } from '../schemas/change-log.js';
 import { indexNamed, withIndex, withoutIndex } from '../schemas/schema-set.js';
 import type { Writer } from '../writes/writer.js';
-import { indexesInService, isTextIndex, ordersTimesFrom, successorOf } from './conversion.js';
+import { indexesInService, isTextIndex, ordersTimesFrom, successorOf } from '../index-catalog/conversion.js';
 import { IndexBuilder, type BuilderStats, type IndexBuilderOptions } from './index-builder.js';
 import { IndexConverter, type IndexConverterOptions } from './index-converter.js';
 import { ReplicaIndexes } from './replica-indexes.js';

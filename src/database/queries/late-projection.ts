@@ -12,10 +12,6 @@ const VALUE = parsePointer('/value');
 /** The page, its list of items, and each item. */
 const PAGE_LEVELS = 3;
 
-export function hasPosition({ steps }: Path): boolean {
-  return steps.some((step) => positionOfStep(step) !== null);
-}
-
 export function beforePosition(path: Path): Path {
   const first = path.steps.findIndex((step) => positionOfStep(step) !== null);
   return first === -1 ? path : parsePath(pointerTo(path.steps.slice(0, first).map(String)), '/fields');

@@ -2,7 +2,7 @@
 // rows, and after a forced promotion two sources may have used one id for different definitions.
 // So an index keeps its id, and its rows, for as long as its name and definition stay.
 import { isIndexDefinition, meaningOf, type NewIndex } from '../index-catalog/index-definitions.js';
-import { indexesInService, kindOfNewIndex } from '../indexes/conversion.js';
+import { indexesInService, kindOfNewIndex } from '../index-catalog/conversion.js';
 import { isPrefixSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
 
 /** What a source tells its mirrors. */

@@ -6,7 +6,7 @@ import type { Condition } from '../commands/condition.js';
 import { requireCondition } from '../commands/definition-condition.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
-import { indexesInService, kindOfNewIndex, type IndexSwitch } from '../indexes/conversion.js';
+import { indexesInService, kindOfNewIndex, type IndexCatalog } from '../index-catalog/conversion.js';
 import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
 
 /** In `warn` mode, values that violate the schema are stored and counted. */
@@ -26,15 +26,9 @@ export interface PrefixSchema {
 }
 
 /** All schemas and indexes of the cluster, a cluster setting. */
-export interface SchemaSet {
-  /** Rises with each change. */
-  readonly epoch: number;
+export interface SchemaSet extends IndexCatalog {
   /** The schemas are sorted by prefix. */
   readonly schemas: readonly PrefixSchema[];
-  /** The indexes of each kind are sorted by name. The member is absent until the first index is created. */
-  readonly indexes?: readonly IndexDefinition[];
-  /** Present from the switch of a conversion until its end. */
-  readonly switched?: IndexSwitch;
 }
 
 export const MAX_SCHEMA_PREFIX_BYTES = 1024;

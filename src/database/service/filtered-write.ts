@@ -14,8 +14,9 @@ import { createHash } from 'node:crypto';
 import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.js';
 import type { FilteredWriteStepJson } from '../../base/filtered-write-json.js';
 import type { Revision } from '../../base/times.js';
-import { timeBoundsOf } from '../../encoding/json/filter/filter.js';
+import { conditionsOf, timeBoundsOf } from '../../encoding/json/filter/filter.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
+import { hasPosition } from '../../encoding/json/filter/path.js';
 import type { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
@@ -175,8 +176,11 @@ export class FilteredWriteStep {
       endMs ??= clock.monotonicMs() + DRY_PATCH_MS;
       return clock.monotonicMs() >= endMs;
     };
-    // Until the indexes are converted, a query compares times as text (rule filtered-writes-match).
-    const matcher = timeBoundsOf(query.filter).length > 0 ? new Matcher(query.filter) : null;
+    // Until the indexes are converted, a query compares times as text. A node of an earlier release takes a position for a
+    // name. So such a filter is checked again (rule filtered-writes-match).
+    const { filter } = query;
+    const isDoubtful = timeBoundsOf(filter).length > 0 || conditionsOf(filter).some(({ path }) => hasPosition(path));
+    const matcher = isDoubtful ? new Matcher(filter) : null;
     const check = (text: JsonText, value: number): Pick<Match, 'patchFailure' | 'isSpared'> =>
       matcher?.matches(text.bytes, text.start(value), text.end(value)) === false
         ? { isSpared: true }

@@ -13,7 +13,7 @@ export interface Match {
   readonly number: number;
   /** Why the patch cannot be applied to this version. */
   readonly patchFailure?: string | undefined;
-  /** True if the query has compared times as text, and the value does not match by its instant. */
+  /** True if the value has matched only by the rules of an earlier cluster version. */
   readonly isSpared?: true;
 }
 

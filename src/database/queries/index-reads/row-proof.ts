@@ -7,7 +7,7 @@ import {
   isContainer,
   operandsOf,
   operandText,
-  timeOf,
+  operandTime,
   type FilterNode,
   type Operand,
 } from '../../../encoding/json/filter/filter.js';
@@ -82,7 +82,7 @@ function isDecidedBy(fields: readonly Path[], condition: FilterNode): boolean {
     case '$eq':
     case '$in':
       // The other spellings of a time have the same order key.
-      return isAmong(fields, condition.path) && operandsOf(condition).every((each) => isExact(each) && !timeOf(each));
+      return isAmong(fields, condition.path) && operandsOf(condition).every((each) => isExact(each) && !operandTime(each));
     default:
       return false;
   }

@@ -7,7 +7,7 @@ import {
   conjuncts,
   isContainer,
   operandsOf,
-  timeOf,
+  operandTime,
   type Comparison,
   type FilterNode,
   type Operand,
@@ -56,7 +56,7 @@ function restrictionOf(node: FilterNode, ordersTimes: boolean): Restriction | nu
       // All containers have the same order key, and an array that matches as a whole has none.
       if (operands.some(isContainer)) return null;
       const keys = pointKeys(distinct(operands.map((operand) => operandKey(operand, ordersTimes))));
-      const mayBeDisplaced = operands.some((each) => (timeOf(each)?.spelling ?? PLAIN_SPELLING) !== PLAIN_SPELLING);
+      const mayBeDisplaced = operands.some((each) => (operandTime(each)?.spelling ?? PLAIN_SPELLING) !== PLAIN_SPELLING);
       return { path: node.path, keys, isEquality: true, mayBeDisplaced };
     }
     case '$gt':
@@ -79,7 +79,7 @@ function rangeOf(
 ): Omit<Restriction, 'path' | 'isEquality'> {
   const keys = comparedKeys(op, operand, ordersTimes);
   if (typeof operand !== 'string') return { keys, mayBeDisplaced: false };
-  if (!ordersTimes || !dividesTimes(operand) || timeOf(operand) !== null) return { keys, mayBeDisplaced: true };
+  if (!ordersTimes || !dividesTimes(operand) || operandTime(operand) !== null) return { keys, mayBeDisplaced: true };
   const textBound = { text: operand, isLower: op === '$gt' || op === '$gte' };
   if (!BEYOND_SECONDS.test(operand)) return { keys, mayBeDisplaced: true, textBound };
   const second = operandKey(operand.slice(0, SECONDS_BYTES), true).subarray(0, -1);

@@ -71,13 +71,13 @@ export function requireFilterFeatures(features: Features, filter: FilterNode): v
 }
 
 /** Returns null unless the operand is a time. */
-export function timeOf(operand: Operand): OrderedText | null {
+export function operandTime(operand: Operand): OrderedText | null {
   return typeof operand === 'string' ? OrderedText.ofTime(operand) : null;
 }
 
 /** The bounds of ranges that are times. */
 export function timeBoundsOf(filter: FilterNode): OrderedText[] {
-  return conditionsOf(filter).flatMap((each) => ('operand' in each && each.op !== '$eq' && timeOf(each.operand)) || []);
+  return conditionsOf(filter).flatMap((each) => ('operand' in each && each.op !== '$eq' && operandTime(each.operand)) || []);
 }
 
 export function operandText(operand: Operand): string {

@@ -6,7 +6,7 @@ import {
   isContainer,
   operandsOf,
   operandText,
-  timeOf,
+  operandTime,
   type Comparison,
   type Condition,
   type FilterNode,
@@ -257,7 +257,7 @@ function comparison(op: Comparison, operand: Operand, ordersTimes: boolean): Spa
   const ifLess = op === '$lt' || op === '$lte';
   const ifGreater = op === '$gt' || op === '$gte';
   const ifEqual = op !== '$lt' && op !== '$gt';
-  const time = ordersTimes && op !== '$eq' ? timeOf(operand) : null;
+  const time = ordersTimes && op !== '$eq' ? operandTime(operand) : null;
   if (time !== null) {
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== rank) return false;

@@ -107,3 +107,7 @@ function dottedSteps(text: string, where: string): readonly string[] {
   }
   return steps;
 }
+
+export function hasPosition({ steps }: Path): boolean {
+  return steps.some((step) => positionOfStep(step) !== null);
+}

@@ -23,7 +23,7 @@ export interface Selection {
   readonly timeoutMs: number;
   /**
    * The node that runs the query sets this, so that all nodes match and rank alike. Without it, times are ordered as text
-   * and all arrays tie, as in a text index (database/indexes/conversion.ts).
+   * and all arrays tie, as in a text index (database/index-catalog/conversion.ts).
    */
   readonly ordersTimes?: true;
 }

@@ -7,13 +7,22 @@
 
 import type { Revision } from '../../base/times.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
-import type { SchemaSet } from '../schemas/schema-set.js';
 
-export interface IndexSwitch {
+interface IndexSwitch {
   /** The successors are whole from this read timestamp on. */
   readonly revision: Revision;
   /** The wall time at which the text indexes are removed. */
   readonly endsAtMs: number;
+}
+
+/** The part of the schema set that is about indexes. */
+export interface IndexCatalog {
+  /** Rises with each change. */
+  readonly epoch: number;
+  /** The indexes of each kind are sorted by name. The member is absent until the first index is created. */
+  readonly indexes?: readonly IndexDefinition[];
+  /** Present from the switch of a conversion until its end. */
+  readonly switched?: IndexSwitch | undefined;
 }
 
 export function isTextIndex({ ordersTimes }: IndexDefinition): boolean {
@@ -21,28 +30,28 @@ export function isTextIndex({ ordersTimes }: IndexDefinition): boolean {
 }
 
 /** The indexes that users see: the text indexes before the switch, and otherwise the others. */
-export function indexesInService(set: SchemaSet | null): readonly IndexDefinition[] {
+export function indexesInService(set: IndexCatalog | null): readonly IndexDefinition[] {
   const indexes = set?.indexes ?? [];
   const usesText = awaitsSwitch(set);
   return indexes.filter((each) => isTextIndex(each) === usesText);
 }
 
 /** The read timestamp from which queries order times. `hasVersion` is true from cluster version 22 on. */
-export function ordersTimesFrom(set: SchemaSet | null, hasVersion: boolean): Revision {
+export function ordersTimesFrom(set: IndexCatalog | null, hasVersion: boolean): Revision {
   if (awaitsSwitch(set)) return Infinity;
   return set?.switched?.revision ?? (hasVersion || set?.indexes?.[0] !== undefined ? 0 : Infinity);
 }
 
 /** Gives a new index the kind of the indexes in service. */
-export function kindOfNewIndex(set: SchemaSet | null, hasVersion: boolean): Pick<IndexDefinition, 'ordersTimes'> {
+export function kindOfNewIndex(set: IndexCatalog | null, hasVersion: boolean): Pick<IndexDefinition, 'ordersTimes'> {
   return ordersTimesFrom(set, hasVersion) === Infinity ? {} : { ordersTimes: true };
 }
 
-export function successorOf(set: SchemaSet | null, { name }: IndexDefinition): IndexDefinition | undefined {
+export function successorOf(set: IndexCatalog | null, { name }: IndexDefinition): IndexDefinition | undefined {
   return set?.indexes?.find((each) => each.name === name && !isTextIndex(each));
 }
 
-export function hasConversionLeft(set: SchemaSet | null): boolean {
+export function hasConversionLeft(set: IndexCatalog | null): boolean {
   return awaitsSwitch(set) || set?.switched !== undefined;
 }
 
@@ -50,17 +59,17 @@ export function hasConversionLeft(set: SchemaSet | null): boolean {
  * Returns the set after the next step, or null if no step is due. `wholeFrom` has the revision of each index that is
  * ready in all partitions, by id (rule switch-after-successors).
  */
-export function converted(
-  set: SchemaSet | null,
+export function converted<T extends IndexCatalog>(
+  set: T | null,
   wholeFrom: ReadonlyMap<number, Revision>,
   nowMs: number,
   windowMs: number,
-): SchemaSet | null {
+): T | null {
   if (set === null || !hasConversionLeft(set)) return null;
-  const { epoch, indexes = [], switched, ...rest } = set;
+  const { epoch, indexes = [], switched } = set;
   const successors = indexes.filter((each) => !isTextIndex(each));
   if (switched !== undefined)
-    return nowMs < switched.endsAtMs ? null : { ...rest, epoch: epoch + 1, indexes: successors };
+    return nowMs < switched.endsAtMs ? null : { ...set, epoch: epoch + 1, indexes: successors, switched: undefined };
   const added = indexes
     .filter((each) => successorOf(set, each) === undefined)
     .map((each, i): IndexDefinition => ({ ...each, id: epoch + 1 + i, ordersTimes: true }));
@@ -70,7 +79,7 @@ export function converted(
   return { ...set, epoch: epoch + 1, switched: { revision, endsAtMs: nowMs + windowMs } };
 }
 
-function awaitsSwitch(set: SchemaSet | null): boolean {
+function awaitsSwitch(set: IndexCatalog | null): boolean {
   return set?.switched === undefined && set?.indexes?.some(isTextIndex) === true;
 }
 
