@@ -82,7 +82,9 @@ function isDecidedBy(fields: readonly Path[], condition: FilterNode): boolean {
     case '$eq':
     case '$in':
       // The other spellings of a time have the same order key.
-      return isAmong(fields, condition.path) && operandsOf(condition).every((each) => isExact(each) && !operandTime(each));
+      return (
+        isAmong(fields, condition.path) && operandsOf(condition).every((each) => isExact(each) && !operandTime(each))
+      );
     default:
       return false;
   }

@@ -56,7 +56,9 @@ function restrictionOf(node: FilterNode, ordersTimes: boolean): Restriction | nu
       // All containers have the same order key, and an array that matches as a whole has none.
       if (operands.some(isContainer)) return null;
       const keys = pointKeys(distinct(operands.map((operand) => operandKey(operand, ordersTimes))));
-      const mayBeDisplaced = operands.some((each) => (operandTime(each)?.spelling ?? PLAIN_SPELLING) !== PLAIN_SPELLING);
+      const mayBeDisplaced = operands.some(
+        (each) => (operandTime(each)?.spelling ?? PLAIN_SPELLING) !== PLAIN_SPELLING,
+      );
       return { path: node.path, keys, isEquality: true, mayBeDisplaced };
     }
     case '$gt':

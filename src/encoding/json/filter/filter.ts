@@ -77,7 +77,9 @@ export function operandTime(operand: Operand): OrderedText | null {
 
 /** The bounds of ranges that are times. */
 export function timeBoundsOf(filter: FilterNode): OrderedText[] {
-  return conditionsOf(filter).flatMap((each) => ('operand' in each && each.op !== '$eq' && operandTime(each.operand)) || []);
+  return conditionsOf(filter).flatMap(
+    (each) => ('operand' in each && each.op !== '$eq' && operandTime(each.operand)) || [],
+  );
 }
 
 export function operandText(operand: Operand): string {
