@@ -133,7 +133,7 @@ test('a mistake in a command, a request or a call changes nothing', async (t) =>
     assert.equal((await cli(`${line} --yes`)).code, 2, line);
   }
   const selection = { prefix: 'b:', filter: { n: 1 } };
-  const empty = [undefined, { n: {} }, { $and: [] }, { $or: [{}, { n: 2 }] }].map((filter) => ({ filter }));
+  const empty = [undefined, { $and: [] }, { $or: [{}, { n: 2 }] }].map((filter) => ({ filter }));
   for (const more of [
     ...empty,
     { dryrun: true },
@@ -279,26 +279,28 @@ test('unfinished keys are sent again under the same session, and only a failed c
   assert.notDeepEqual(requests[4]!.session, requests[1]!.session);
 });
 
-test('a name that looks like array elements fails in a filter, and in a patch', async (t) => {
+test('a name that looks like array elements fails in a filter, and is a name in a patch', async (t) => {
   const cairn = node.client(t);
   const prefix = 'warned:';
   await cairn.put('warned:1', { items: [{ n: 1 }] });
   const selection = { prefix, filter: { 'items[].n': 1 } };
   await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message: /is not a valid path/ });
   assert.match((await cli('del --prefix warned: --filter {"items[].n":1} --yes')).err, /is not a valid path/);
-  assert.match(await send('POST', 'query/patch', { prefix, filter: {}, patch: { 'items[0]': {} } }), /^422.*not paths/);
   for (const patch of [{ 'weight [kg]': 1, list: [{ 'a[]': 1 }] }, [{ op: 'add', path: '/a[]', value: 1 }]]) {
     assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).failed, 0);
   }
 });
 
-test('a time with an offset in a range condition is refused, and nothing is deleted', async (t) => {
+test('a delete by a time removes exactly the earlier instants, and a time that is not in RFC 3339 deletes nothing', async (t) => {
   const cairn = node.client(t);
-  await cairn.put('event:1', { at: '2027-01-01T05:00:00.000Z' });
-  const selection = { prefix: 'event:', filter: { at: { $lt: '2027-01-01T09:00:00+09:00' } } };
-  const utc = /write \\?"2027-01-01T00:00:00\.000Z/;
-  for (const path of ['query', 'aggregate', 'query/delete']) assert.match(await send('POST', path, selection), utc);
-  await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message: utc });
-  assert.match((await cli(`del --prefix event: --filter ${JSON.stringify(selection.filter)} --yes`)).err, utc);
-  assert.notEqual(await cairn.get('event:1'), null);
+  const times = ['2027-01-01T08:00:00+09:00', '2027-01-01T00:00:00.5Z', '2026-12-31 20:00:00-05:00'];
+  await cairn.batch(times.map((at, i) => ({ put: `event:${i}`, value: { at } })));
+  const selection = { prefix: 'event:', filter: { at: { $lt: '2027-01-01T09:00:00+0900' } } };
+  const message = /is not in RFC 3339/;
+  for (const path of ['query', 'aggregate', 'query/delete']) assert.match(await send('POST', path, selection), message);
+  await assert.rejects(cairn.deleteMany(selection), { code: 'invalid_query', message });
+  assert.match((await cli(`del --prefix event: --filter ${JSON.stringify(selection.filter)} --yes`)).err, message);
+  await cairn.deleteMany({ prefix: 'event:', filter: { at: { $lte: '2027-01-01T09:00:00+09:00' } } });
+  const left = await Array.fromAsync(cairn.query({ prefix: 'event:' }), ({ key }) => key);
+  assert.deepEqual(left, ['event:1', 'event:2']);
 });
