@@ -30,13 +30,16 @@ const ORDERS_FIRST_ARGUMENT =
   /^(?:min|max|least|greatest|median|quantile(?:_disc)?|(?:list|array)_(?:reverse_)?sort|\w*grade_up)$/;
 const ORDERS_SECOND_ARGUMENT = /^(?:arg_?(?:min|max)\w*|(?:min|max)_by)$/;
 
+const LEADING_COMMENTS = String.raw`^(?:\s|--.*\n|/\*(?:[^*]|\*(?!/))*\*/)*`;
 /** DuckDB serializes no plan of a PREPARE or an EXECUTE, but that of the prepared statement itself. */
-const PREPARE = /^(?:\s|--.*\n)*PREPARE\s+\S+\s+AS\b/i;
+const PREPARE = new RegExp(String.raw`${LEADING_COMMENTS}PREPARE\s+\S+\s+AS\b`, 'i');
+const EXPLAIN = new RegExp(String.raw`${LEADING_COMMENTS}EXPLAIN\b`, 'i');
 
 /** A statement that cannot be planned passes, and reports its own error when it runs. */
 export async function refuseJsonOrder(connection: Connection, statement: string): Promise<void> {
+  if (EXPLAIN.test(statement)) return;
   let plan = await planOf(connection, statement.replace(PREPARE, ''));
-  if (plan.error && /pivot/i.test(statement))
+  if (plan.error_message?.includes('type MULTI') && /pivot/i.test(statement))
     plan = await planOf(connection, await withPivotColumns(connection, statement));
   if (!ordersJson(plan)) return;
   throw new UsageError(
@@ -45,18 +48,18 @@ export async function refuseJsonOrder(connection: Connection, statement: string)
   );
 }
 
-async function planOf(connection: Connection, statement: string): Promise<{ readonly error: boolean }> {
+async function planOf(connection: Connection, statement: string): Promise<{ readonly error_message?: string }> {
   const result = await connection.run(`SELECT json_serialize_plan(${sqlString(statement)})`);
-  return JSON.parse(finiteJson((await result.getRowsJson())[0]![0] as string)) as { error: boolean };
+  return JSON.parse(finiteJson((await result.getRowsJson())[0]![0] as string)) as object;
 }
 
 /**
  * A PIVOT without IN has no plan until its columns are known. For an EXPLAIN, DuckDB finds these columns, and logs a
- * statement that names them. Returns that statement, or the given one if it fails.
+ * statement that names them. Returns that statement. The EXPLAIN adds one line, and fails only if the PIVOT would.
  */
 async function withPivotColumns(connection: Connection, statement: string): Promise<string> {
   await connection.run('CALL truncate_duckdb_logs()');
-  await connection.run(`EXPLAIN ${statement}`).catch(() => {});
+  await connection.run(`EXPLAIN\n${statement}`);
   const logged = await connection.run("SELECT message[9:] FROM duckdb_logs WHERE message LIKE 'EXPLAIN %'");
   return ((await logged.getRowsJson())[0]?.[0] as string | undefined) ?? statement;
 }

@@ -110,10 +110,10 @@ export class Script {
   async #runAllButLast(): Promise<void> {
     await confine(this.#database);
     for (const statement of this.#statements.slice(0, -1)) {
-      await refuseJsonOrder(this.#connection, statement);
+      await explained(refuseJsonOrder(this.#connection, statement), 1);
       await explained(this.#connection.run(statement), 0);
     }
-    await refuseJsonOrder(this.#connection, this.#statements.at(-1)!);
+    await explained(refuseJsonOrder(this.#connection, this.#statements.at(-1)!), 1);
   }
 }
 
@@ -136,6 +136,7 @@ function explained<T>(running: Promise<T>, addedLines: number): Promise<T> {
 
 /** `addedLines`: how many lines of the command's own SQL came before the user's. */
 function sqlError(cause: unknown, addedLines: number): Error {
+  if (cause instanceof UsageError) return cause;
   const message = messageOf(cause)
     .replace(/^Failed to extract statements: /, '')
     .replace(/(\n\tCandidate functions:(?:\n\t.*){4})(?:\n\t.*)+/, '$1\n\t...')

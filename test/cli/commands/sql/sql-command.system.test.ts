@@ -136,6 +136,8 @@ test('a statement that would order mixed types as text is refused', async (t) =>
     assert.match(err, /compare numbers as text.*TRY_CAST/);
   }
   assert.equal((await sql('a', "SELECT key FROM a ORDER BY value->'n'", '--json')).code, 2);
+  assert.equal((await sql('a', 'BEGIN; EXPLAIN PIVOT a ON key USING count(*)')).code, 0);
+  assert.match((await sql('a', 'BEGIN; PIVOT a ON missing')).err, /column "missing" not found/);
   for (const [statement, out] of [
     ['SELECT max(TRY_CAST(value.n AS INT)) AS n FROM a', '{"n":100}\n'],
     ['SELECT arg_min(value.n, key) AS n FROM a', '{"n":9}\n'],
