@@ -37,7 +37,8 @@ export function modelCompareText(a: string, b: string): number {
 /** The JSON text by which a value sorts. */
 export function modelSortValue(value: string, path: string, isDescending: boolean): string {
   const { values, isMissing } = modelValues(value, path);
-  const sorted = [...values, ...(isMissing ? ['null'] : [])].sort((a, b) => modelCompare(a, b));
+  const hasNull = isMissing || hasGap(parse(value), stepsOf(path));
+  const sorted = [...values, ...(hasNull ? ['null'] : [])].sort((a, b) => modelCompare(a, b));
   return sorted.at(isDescending ? -1 : 0) ?? 'null';
 }
 
@@ -105,6 +106,18 @@ function follow(value: Value | undefined, steps: readonly (string | number)[]): 
     ...(item.type === 'object' ? follow(item, steps) : []),
     ...(String(position) === step && !hasMember(item, step) ? follow(item, steps.slice(1)) : []),
   ]);
+}
+
+/** Whether the steps end at an empty array, or apply a name to an array that is empty or has more than objects. */
+function hasGap(root: Value, steps: readonly (string | number)[]): boolean {
+  const arraysAfter = (count: number): (readonly Value[])[] =>
+    follow(root, steps.slice(0, count)).flatMap((found) => (found?.type === 'array' ? [found.items] : []));
+  const isEmpty = (items: readonly Value[]): boolean => items.length === 0;
+  const hasOthers = (items: readonly Value[]): boolean => isEmpty(items) || items.some(({ type }) => type !== 'object');
+  return (
+    arraysAfter(steps.length).some(isEmpty) ||
+    steps.some((step, i) => !/^(?:0|[1-9]\d{0,9})$/.test(String(step)) && arraysAfter(i).some(hasOthers))
+  );
 }
 
 /** Whether the step enters the objects of an array. A name of digits does so only if an object has that member. */

@@ -77,7 +77,7 @@ export function lastSpelling(): number {
 /** The number of the value by which a path sorts: the lowest, or the highest if it descends. -1 stands for null. */
 export function sortValueOf(values: PathValues, isDescending: boolean): number {
   const { bytes, count } = values;
-  if (count === 0 || (values.isMissing && !isDescending)) return -1;
+  if (count === 0 || (!isDescending && (values.isMissing || values.hasGap))) return -1;
   let best = 0;
   for (let i = 1; i < count; i++) {
     const order = compareValues(bytes, values.start(i), values.end(i), bytes, values.start(best), values.end(best));

@@ -173,6 +173,7 @@ export class PathReader {
       size++;
       at = skipComma(bytes, after, end);
     }
+    if (size === 0 || objects < size) for (let i = 0; i < furtherByName.length; i++) furtherByName[i]!.noteGap(start);
     for (let i = selected; i < elements.length; i++) noteMissing(elements[i]!.step, start);
     for (let i = 0; i < numerals.length; i++) {
       const numeral = numerals[i]!;

@@ -24,6 +24,7 @@ export class PathValues {
   #arrays: Int32Array = new Int32Array(ARRAY_FIELDS);
   #firstMissing = NOWHERE;
   #firstArrayOnWay = NOWHERE;
+  #firstGap = NOWHERE;
 
   /**
    * Whether a member on the path is missing somewhere, which equals null. `a.b` is missing in
@@ -31,6 +32,11 @@ export class PathValues {
    */
   get isMissing(): boolean {
     return this.#firstMissing !== NOWHERE;
+  }
+
+  /** Whether the path meets an empty array, or skips an element. That sorts as null, but does not equal null. */
+  get hasGap(): boolean {
+    return this.#firstGap !== NOWHERE;
   }
 
   get hasArrayOnWay(): boolean {
@@ -81,7 +87,7 @@ export class PathValues {
   reset(bytes: Uint8Array): void {
     this.bytes = bytes;
     this.count = this.arrayCount = 0;
-    this.#firstMissing = this.#firstArrayOnWay = NOWHERE;
+    this.#firstMissing = this.#firstArrayOnWay = this.#firstGap = NOWHERE;
   }
 
   addValue(start: number, end: number): void {
@@ -99,6 +105,7 @@ export class PathValues {
     this.#arrays[at + 1] = this.count - size;
     this.#arrays[at + 2] = size;
     this.#arrays[at + 3] = end;
+    if (size === 0) this.noteGap(start);
   }
 
   noteMissing(offset: number): void {
@@ -109,11 +116,16 @@ export class PathValues {
     if (this.#firstArrayOnWay === NOWHERE) this.#firstArrayOnWay = offset;
   }
 
+  noteGap(offset: number): void {
+    if (this.#firstGap === NOWHERE) this.#firstGap = offset;
+  }
+
   forgetFrom(offset: number): void {
     while (this.count > 0 && this.start(this.count - 1) >= offset) this.count--;
     while (this.arrayCount > 0 && this.arrayStart(this.arrayCount - 1) >= offset) this.arrayCount--;
     if (this.#firstMissing >= offset) this.#firstMissing = NOWHERE;
     if (this.#firstArrayOnWay >= offset) this.#firstArrayOnWay = NOWHERE;
+    if (this.#firstGap >= offset) this.#firstGap = NOWHERE;
   }
 }
 
