@@ -33,6 +33,7 @@ type Difference = readonly [value: Document, update: Document, mongo: unknown, c
 const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   'the order of new members': [[{}, { $set: { b: 1, a: 1 } }, { a: 1, b: 1 }, { b: 1, a: 1 }]],
   'equal objects': [
+    [{ a: [{ b: 1, c: 1 }] }, { $pull: { a: { $eq: { c: 1, b: 1 } } } }, { a: [{ b: 1, c: 1 }] }, { a: [] }],
     [
       { a: [{ b: 1, c: 1 }] },
       { $addToSet: { a: { c: 1, b: 1 } } },
@@ -48,10 +49,15 @@ const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   '`$min` and `$max`': [
     [{ a: 1 }, { $max: { a: true } }, { a: true }, { a: 1 }],
     [{ a: 1 }, { $max: { a: [] } }, { a: [] }, REFUSED],
-    [{}, { $max: { a: '2030-01-01T00:00:00+02:00' } }, { a: '2030-01-01T00:00:00+02:00' }, REFUSED],
+    [
+      { a: '2030-01-01T00:00:00Z' },
+      { $max: { a: '2030-01-01T01:00:00+02:00' } },
+      { a: '2030-01-01T01:00:00+02:00' },
+      { a: '2030-01-01T00:00:00Z' },
+    ],
   ],
   'the condition of `$pull`': [
-    [{ a: [{ b: [1] }] }, { $pull: { a: { b: [1] } } }, { a: [] }, REFUSED],
+    [{ a: [{ b: [[1]] }] }, { $pull: { a: { 'b.0': 1 } } }, { a: [{ b: [[1]] }] }, { a: [] }],
     [{ a: [1, 2] }, { $pull: { a: { $not: { $gt: 1 } } } }, REFUSED, { a: [2] }],
   ],
   'the path `/a`': [[{}, { $set: { '/a': 1 } }, { '/a': 1 }, { a: 1 }]],
@@ -63,6 +69,7 @@ const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
   ],
   '`tags[0]`, `$slice` without `$each`': [
     [{ a: [1] }, { $set: { 'a[0]': 2 } }, { a: [1], 'a[0]': 2 }, REFUSED],
+    [{}, { $set: { 'a.-1': 2 } }, { a: { '-1': 2 } }, REFUSED],
     [{ a: [] }, { $push: { a: { $slice: 1 } } }, { a: [{ $slice: 1 }] }, REFUSED],
   ],
 };
@@ -73,7 +80,6 @@ const CHOSEN: readonly Case[] = [
   { $set: 1 },
   { $set: { 'a..b': 1 } },
   { $set: { 'a.': 1 } },
-  { $set: { 'list.-1': 1 } },
   { $set: { 'list.10': 1 }, $inc: { 'list.3': 1 } },
   { $set: { 'list.5.a': 1 }, $push: { 'list.3': 1 }, $unset: { 'list.4': 1 } },
   { $set: { 'new.0': 1 } },
@@ -87,6 +93,8 @@ const CHOSEN: readonly Case[] = [
   { $push: { list: { $each: [3], other: 1 } } },
   { $addToSet: { list: { $each: [3], $slice: 1 } } },
   { $addToSet: { list: { $each: [3, 3, 1, [1]] } } },
+  { $pull: { list: { $in: [[1, 2], 2] } } },
+  { $pull: { list: [1, 2] } },
   { $pull: { list: { $unknown: 1 } } },
   { $pull: { list: { $gt: 1, a: 1 } } },
 ].flatMap((update) => [null, { n: 1, list: [1, 2] }].map((value) => ({ value, update })));

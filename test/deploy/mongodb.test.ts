@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { BSON, Decimal128, type Collection, type Document } from 'mongodb';
+import { BSON, Decimal128, MongoServerError, type Collection, type Document } from 'mongodb';
 import { startMongo } from '../../bench/runner/mongodb.js';
 import { Prng } from '../../sim/prng.js';
 import type { FilteredWriteStepJson } from '../../src/base/filtered-write-json.js';
@@ -14,6 +14,7 @@ import { runCli } from '../cli/run-cli.js';
 import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call, keepAliveAgent } from '../integration/http-call.js';
 import { startInProcess } from '../integration/node-in-process.js';
+import { PATH_INDEXES, RandomPaths, type PathQuestion } from './random-paths.js';
 import { RandomQuestions, type JsonObject } from './random-questions.js';
 import { missing } from './tool.js';
 
@@ -27,6 +28,9 @@ const TOP_GROUPS = 60;
 const FILTERED_WRITES = 30;
 const UNIONS = 100;
 const POSITIONS = 150;
+const PATH_VALUES = 150;
+const PATH_FILTERS = 1000;
+const PATH_SORTS = 400;
 const AT_ONCE = 8;
 const INDEXES = [
   ['a'],
@@ -39,35 +43,108 @@ const INDEXES = [
   ['flag', 'inner.n'],
 ];
 
+const REJECTED = 'rejected';
+
+interface Difference {
+  readonly row: string;
+  readonly values: readonly object[];
+  readonly filter?: object;
+  readonly sort?: readonly string[];
+  readonly cairn: readonly number[] | typeof REJECTED;
+  readonly mongo: readonly number[] | typeof REJECTED;
+}
+
 /** The rows of the guide's table, by their first column. `cairn` and `mongo` are the places of the values found. */
-const DIFFERENCES = [
+const DIFFERENCES: readonly Difference[] = [
   { row: 'the order of types', values: [{ a: 1 }, { a: true }], sort: ['a'], cairn: [1, 0], mongo: [0, 1] },
-  { row: 'sorting by an array', values: [{ a: 2 }, { a: [1] }], sort: ['a'], cairn: [0, 1], mongo: [1, 0] },
+  { row: 'sorting by an empty array', values: [{ a: null }, { a: [] }], sort: ['a'], cairn: [0, 1], mongo: [1, 0] },
   {
-    row: 'sorting by an object',
+    row: 'sorting by an object, or by an array within an array',
+    values: [{ a: [[2]] }, { a: [[1]] }],
+    sort: ['a'],
+    cairn: [0, 1],
+    mongo: [1, 0],
+  },
+  { row: '`sort`', values: [{ a: [1], b: [1] }], sort: ['a', 'b'], cairn: [0], mongo: REJECTED },
+  {
+    row: '`sort`',
+    values: [
+      { a: [{ b: 1, c: 2 }] },
+      {
+        a: [
+          { b: 1, c: 3 },
+          { b: 2, c: 1 },
+        ],
+      },
+    ],
+    sort: ['a.b', 'a.c'],
+    cairn: [1, 0],
+    mongo: [0, 1],
+  },
+  {
+    row: 'sorting by an object, or by an array within an array',
     values: [{ a: { b: 2 } }, { a: { b: 1 } }],
     sort: ['a'],
     cairn: [0, 1],
     mongo: [1, 0],
   },
+  ...['a.1', '$.a[1]'].flatMap((path) => [
+    {
+      row: 'a position beyond the end of an array',
+      values: [{ a: [1] }],
+      filter: { [path]: null },
+      cairn: [0],
+      mongo: [],
+    },
+    {
+      row: 'a position beyond the end of an array',
+      values: [{ a: [1, 2] }],
+      filter: { [`${path}.b`]: null },
+      cairn: [0],
+      mongo: [],
+    },
+    {
+      row: 'a position in an array of objects',
+      values: [{ a: [1, { b: 1 }] }],
+      filter: { [`${path}.b`]: null },
+      cairn: [],
+      mongo: [0],
+    },
+    { row: 'an array at a position', values: [{ a: [0, [1]] }], filter: { [path]: 1 }, cairn: [0], mongo: [] },
+    {
+      row: 'an array at a position',
+      values: [{ a: [0, 2] }, { a: [0, [1]] }],
+      sort: [path],
+      cairn: [1, 0],
+      mongo: [0, 1],
+    },
+  ]),
   {
-    row: 'a position beyond the end of an array',
-    values: [{ a: [1] }],
-    filter: { '$.a[1]': null },
+    row: 'a position in an array of objects',
+    values: [{ a: [{ 0: 1 }] }],
+    filter: { 'a.0.0': 1 },
+    cairn: [],
+    mongo: [0],
+  },
+  { row: 'a position in an array of objects', values: [{ a: [{ 0: 1 }] }], sort: ['a.0'], cairn: [0], mongo: REJECTED },
+  {
+    row: 'a position in an array of objects',
+    values: [{ a: [[{ 0: 1 }]] }],
+    filter: { a: { $elemMatch: { 0: 1 } } },
     cairn: [0],
     mongo: [],
   },
   {
-    row: 'a position in an array of objects',
-    values: [{ a: [{ b: 1 }] }],
-    filter: { '$.a[0].b': null },
-    cairn: [],
-    mongo: [0],
+    row: 'a time as a string',
+    values: [{ a: '2027-01-09T10:00:00Z' }, { a: '2027-01-09T10:00:00.5Z' }],
+    sort: ['a'],
+    cairn: [0, 1],
+    mongo: [1, 0],
   },
-  { row: 'an array at a position', values: [{ a: [[1]] }], filter: { '$.a[0]': 1 }, cairn: [0], mongo: [] },
-  { row: 'operands', values: [{ a: [1] }], filter: { a: [1] }, cairn: 400, mongo: [0] },
-  { row: 'operands', values: [{ a: true }], filter: { a: { $gt: false } }, cairn: 400, mongo: [0] },
-  { row: '`$regex`', values: [{ a: 'aa' }], filter: { a: { $regex: '(a)\\1' } }, cairn: 400, mongo: [0] },
+  { row: 'equal objects', values: [{ a: { b: 1, c: 1 } }], filter: { a: { c: 1, b: 1 } }, cairn: [0], mongo: [] },
+  { row: 'operands', values: [{ a: [2] }], filter: { a: { $gt: [1] } }, cairn: REJECTED, mongo: [0] },
+  { row: 'operands', values: [{ a: true }], filter: { a: { $gt: false } }, cairn: REJECTED, mongo: [0] },
+  { row: '`$regex`', values: [{ a: 'aa' }], filter: { a: { $regex: '(a)\\1' } }, cairn: REJECTED, mongo: [0] },
 ];
 
 type Item = { readonly key: string; readonly value?: object };
@@ -130,6 +207,9 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
     'v:',
     Array.from({ length: VALUES }, () => questions.value()),
   );
+  const paths = new RandomPaths(new Prng(SEED), PATH_VALUES);
+  const nested = await store('p:', paths.values);
+  for (const [i, fields] of PATH_INDEXES.entries()) await ask('PUT', `indexes/p${i}`, { prefix: 'p:', fields });
   for (const [i, fields] of INDEXES.entries()) await ask('PUT', `indexes/i${i}`, { prefix: 'v:', fields });
   await until('the indexes are ready', async () =>
     (await ask<{ items: IndexJson[] }>('GET', 'indexes')).items.every(({ state }) => state === 'ready'),
@@ -324,16 +404,54 @@ test('Cairn and MongoDB', { skip: missing('mongod') }, async (t) => {
     });
   });
 
+  /** Compares a scan with MongoDB on the comparable values, and an index with the scan on all values. */
+  async function compareByPaths(count: number, next: () => PathQuestion): Promise<void> {
+    let [compared, selective, byIndex] = [0, 0, 0];
+    await inParallel(count, AT_ONCE, async () => {
+      const { filter, sort, isComparable } = next();
+      const query = { prefix: 'p:', filter, sort, limit: sort === undefined ? PATH_VALUES : 60 };
+      const comparable = new Set(paths.values.flatMap((value, i) => (isComparable(value) ? `p:${i}` : [])));
+      const inOrder = (keys: string[]): string[] => (sort === undefined ? keys.sort() : keys);
+      const [expected, scanned, explained] = await Promise.all([
+        keysOfMongo(nested, { ...filter, _id: { $in: [...comparable] } }, sort),
+        keysOfCairn({ ...query, index: false }).then(inOrder),
+        send('POST', 'query', { ...query, index: true, explain: true }),
+      ]);
+      const found = scanned.filter((key) => comparable.has(key));
+      const place = (found.length < expected.length ? expected : found).findIndex((_, i) => found[i] !== expected[i]);
+      const differing = [found[place], expected[place]].map((key) => key && paths.values[Number(key.slice(2))]);
+      const what = `seed ${SEED}: ${JSON.stringify(query)}`;
+      assert.deepEqual(found, expected, `${what}: Cairn and MongoDB continue with ${JSON.stringify(differing)}`);
+      compared += comparable.size;
+      if (found.length > 0 && (sort !== undefined || found.length < comparable.size)) selective++;
+      if (explained.status !== 200 || explained.body.includes('"index":null')) return;
+      assert.deepEqual(inOrder(await keysOfCairn({ ...query, index: true })), scanned, what);
+      byIndex++;
+    });
+    t.diagnostic(`${count} questions compared ${compared} values: ${selective} selective, ${byIndex} by an index`);
+    assert.ok(compared > (count * PATH_VALUES) / 3 && selective > count / 3 && byIndex > count / 20);
+  }
+
+  await t.test('find the same keys for numbers in paths, and for objects and arrays as operands', () =>
+    compareByPaths(PATH_FILTERS, () => paths.filter()),
+  );
+
+  await t.test('give the same order for sorts through arrays and by numbers in paths, in both directions', () =>
+    compareByPaths(PATH_SORTS, () => paths.sort()),
+  );
+
   await t.test('differ as the guide says', async () => {
     const guide = readFileSync('docs/guides/queries.md', 'utf8');
     for (const [i, { row, filter = {}, sort, ...expected }] of DIFFERENCES.entries()) {
       const prefix = `d${i}:`;
-      const keysAt = (places: number[]) => places.map((place) => `${prefix}${place}`);
+      const keysAt = (places: readonly number[]) => places.map((place) => `${prefix}${place}`);
       const collection = await store(prefix, expected.values);
-      assert.deepEqual(await keysOfMongo(collection, filter, sort), keysAt(expected.mongo), row);
+      if (expected.mongo === REJECTED)
+        await assert.rejects(keysOfMongo(collection, filter, sort), MongoServerError, row);
+      else assert.deepEqual(await keysOfMongo(collection, filter, sort), keysAt(expected.mongo), row);
       const query = { prefix, filter, sort };
-      if (Array.isArray(expected.cairn)) assert.deepEqual(await keysOfCairn(query), keysAt(expected.cairn), row);
-      else assert.equal((await send('POST', 'query', query)).status, expected.cairn, row);
+      if (expected.cairn === REJECTED) assert.equal((await send('POST', 'query', query)).status, 400, row);
+      else assert.deepEqual(await keysOfCairn(query), keysAt(expected.cairn), row);
       assert.ok(guide.includes(`| ${row} |`), `expected a row "${row}" in docs/guides/queries.md`);
     }
   });

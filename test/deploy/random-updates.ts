@@ -76,26 +76,32 @@ export class RandomUpdates {
       case '$addToSet':
         return random.pick([element(), { $each }]);
       case '$pull':
-        return this.#pulled(element());
+        return this.#pulled(element);
       default:
         return this.#any(2);
     }
   }
 
-  /** An object is a filter, and the operands of Cairn's filters are scalars. */
-  #pulled(element: Json): Json {
+  /** An object is a filter. Its paths are names, because the stores differ on some numbers in the paths of a filter. */
+  #pulled(element: () => Json): Json {
     const random = this.#random;
-    const value = element !== null && typeof element === 'object' && !Array.isArray(element) ? {} : element;
-    const member = (): Json => ({ [random.pick(NAMES)]: random.chance(0.5) ? this.#scalar() : this.#condition() });
-    return random.pick([value, value, this.#condition(), member(), { $or: [member(), member()] }]);
+    const member = (): Json => {
+      const [object, name] = [element(), random.pick(NAMES)];
+      const operand = (): Json => (isObject(object) ? object[name] : undefined) ?? this.#any(1);
+      return { [name]: random.chance(0.5) ? operand() : this.#condition(operand) };
+    };
+    return random.pick([element(), element(), this.#condition(element), member(), { $or: [member(), member()] }]);
   }
 
-  #condition(): JsonObject {
+  #condition(element: () => Json): JsonObject {
     const random = this.#random;
+    const operand = (): Json => (random.chance(0.3) ? this.#scalar() : element());
     return random.pick<JsonObject>([
       { [random.pick(['$gt', '$lte'])]: random.pick([...NUMBERS, ...STRINGS]) },
-      { [random.pick(['$eq', '$ne'])]: this.#scalar() },
-      { [random.pick(['$in', '$nin'])]: this.#list(() => this.#scalar()) },
+      { [random.pick(['$eq', '$ne'])]: operand() },
+      { [random.pick(['$in', '$nin'])]: this.#list(operand) },
+      { $all: [operand()] },
+      { $elemMatch: { $eq: this.#any(1) } },
       { $gte: 0, $lt: 2 },
       { $regex: '^a' },
       { $size: random.below(3) },
@@ -117,6 +123,10 @@ export class RandomUpdates {
   #list(make: () => Json): Json[] {
     return Array.from({ length: this.#random.below(5) }, make);
   }
+}
+
+function isObject(value: Json): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function isOrderedAlike(target: Json | undefined): boolean {
