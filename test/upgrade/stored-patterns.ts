@@ -14,9 +14,9 @@ import { nodesOf, type Nodes } from './nodes.js';
 import { initAdmin } from './users.js';
 
 const SCHEMA = { type: 'string', pattern: '\\Av2' };
-const FILTERS = { pattern: { '': { $regex: '\\Av2' } }, bound: { at: { $lt: '2027-01-01T09:00:00+09:00' } } };
+const FILTERS = { pattern: { '': { $regex: '\\Av2' } }, bound: { at: { $lt: '2027-01-01T09:00:00+0900' } } };
 const PATTERN_WARNING = /\\A has no special meaning.* Write \^/;
-const WARNINGS = { pattern: PATTERN_WARNING, bound: /write "2027-01-01T00:00:00\.000Z"/ };
+const WARNINGS = { pattern: PATTERN_WARNING, bound: /is not in RFC 3339/ };
 
 export async function keepStoredPatterns(t: TestContext, old: Build): Promise<void> {
   const [nodes, receiver] = [await nodesOf(t, ['n1']), await startReceiver(t)];
