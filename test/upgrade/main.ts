@@ -19,6 +19,7 @@ import { rollOverBridge, rollUnderLoad } from './rolling-upgrade.js';
 import { continueRunAcrossUpgrade } from './run-ids.js';
 import { keepStoredPatterns } from './stored-patterns.js';
 import { pageByLongStrings } from './long-sorts.js';
+import { convertIndexesOfTimes } from './times.js';
 import { waitForUpdates } from './updates.js';
 import { checkNeedsUpgrade, UPGRADE_DATA } from './upgrade-data.js';
 import { writeData, type WriteOptions, type Written } from './write-data.js';
@@ -84,6 +85,7 @@ describe('releases', { concurrency: 4 }, () => {
     test(`pages sorted by long strings are complete beside ${old.name}`, (t) => pageByLongStrings(t, old));
   }
   for (const old of built.filter(({ name }) => name === '0.12.0')) {
+    test(`the indexes of ${old.name} are converted to order times as instants`, (t) => convertIndexesOfTimes(t, old));
     test(`the updates of a client of ${old.name} work during an upgrade`, (t) => updateDuringUpgrade(t, old));
     test(`an update with a run id of ${old.name} changes each key once`, (t) => continueUpdateAcrossUpgrade(t, old));
   }

@@ -34,6 +34,8 @@ export interface Call {
   readonly headers?: Readonly<Record<string, string>>;
   /** By default the first one that runs. */
   readonly node?: string;
+  /** Fails the test where the call would be sent again. */
+  readonly isSentOnce?: true;
 }
 
 export interface Reply<T> {
@@ -88,7 +90,11 @@ export class Nodes {
 
   /** The address of a node's client port, which is known before the node starts. */
   endpointOf(name: string): string {
-    return this.#address(name, 'client');
+    return this.addressOf(name, 'client');
+  }
+
+  addressOf(name: string, port: (typeof PORTS)[number]): string {
+    return `${this.#host}:${this.#port(name, port)}`;
   }
 
   directory(name: string): string {
@@ -154,10 +160,10 @@ export class Nodes {
     const body = call.body === undefined ? null : JSON.stringify(call.body);
     const deadline = performance.now() + TIMEOUT_MS;
     for (; ; await pause(50)) {
-      const url = `http://${this.#address(call.node ?? this.names[0]!, port)}/api/v1${path}`;
+      const url = `http://${this.addressOf(call.node ?? this.names[0]!, port)}/api/v1${path}`;
       const [status, text] = await answerTo(url, { method, headers, body });
       if (![0, 503, 504].includes(status)) return { status, body: JSON.parse(text) as T };
-      assert.ok(performance.now() < deadline, `${method} ${path}: ${text}`);
+      assert.ok(!call.isSentOnce && performance.now() < deadline, `${method} ${path}: ${text}`);
     }
   }
 
@@ -172,9 +178,9 @@ export class Nodes {
   cairn(build: Build, args: readonly string[], input = ''): Promise<Ended> {
     const [name] = this.names as [string];
     const variables = {
-      CAIRN_ENDPOINTS: this.#address(name, 'client'),
-      CAIRN_MANAGEMENT: this.#address(name, 'management'),
-      ...(build.version !== null && { CAIRN_HTTP: this.#address(name, 'http') }),
+      CAIRN_ENDPOINTS: this.addressOf(name, 'client'),
+      CAIRN_MANAGEMENT: this.addressOf(name, 'management'),
+      ...(build.version !== null && { CAIRN_HTTP: this.addressOf(name, 'http') }),
       ...(this.token !== '' && { CAIRN_TOKEN: this.token }),
     };
     return this.node([commandOf(build), ...args], variables, input);
@@ -207,16 +213,16 @@ export class Nodes {
   }
 
   #membership(name: string): string[] {
-    if (!this.#founders.includes(name)) return ['--join', this.#address(this.#founders[0]!, 'peer')];
+    if (!this.#founders.includes(name)) return ['--join', this.addressOf(this.#founders[0]!, 'peer')];
     if (this.#founders.length === 1) return [];
-    return ['--cluster', this.#founders.map((founder) => `${founder}=${this.#address(founder, 'peer')}`).join(',')];
+    return ['--cluster', this.#founders.map((founder) => `${founder}=${this.addressOf(founder, 'peer')}`).join(',')];
   }
 
   async #ready(build: Build, name: string): Promise<void> {
     const { launched, ended } = this.#running.get(name)!;
     const deadline = performance.now() + TIMEOUT_MS;
     for (; ; await pause(100)) {
-      const [status, text] = await answerTo(`http://${this.#address(name, 'management')}/readyz`);
+      const [status, text] = await answerTo(`http://${this.addressOf(name, 'management')}/readyz`);
       if (status === 200) return;
       if (!launched.hasEnded && performance.now() < deadline) continue;
       launched.child.kill('SIGKILL');
@@ -226,16 +232,12 @@ export class Nodes {
   }
 
   #untilPasses(name: string, probe: string): Promise<void> {
-    const url = `http://${this.#address(name, 'management')}${probe}`;
+    const url = `http://${this.addressOf(name, 'management')}${probe}`;
     return until(`${name} passes ${probe}`, async () => (await answerTo(url))[0] === 200);
   }
 
   #port(name: string, port: (typeof PORTS)[number]): number {
     return this.#firstPort + (Number(name.slice(1)) - 1) * PORTS.length + PORTS.indexOf(port);
-  }
-
-  #address(name: string, port: (typeof PORTS)[number]): string {
-    return `${this.#host}:${this.#port(name, port)}`;
   }
 }
 
