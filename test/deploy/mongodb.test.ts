@@ -65,9 +65,15 @@ const DIFFERENCES: readonly Difference[] = [
     cairn: [0, 1],
     mongo: [1, 0],
   },
-  { row: '`sort`', values: [{ a: [1], b: [1] }], sort: ['a', 'b'], cairn: [0], mongo: REJECTED },
   {
-    row: '`sort`',
+    row: 'sorting by two paths with arrays',
+    values: [{ a: [1], b: [1] }],
+    sort: ['a', 'b'],
+    cairn: [0],
+    mongo: REJECTED,
+  },
+  {
+    row: 'sorting by two paths with arrays',
     values: [
       { a: [{ b: 1, c: 2 }] },
       {

@@ -291,12 +291,12 @@ test('a transaction may look at 16 MiB of values; revisions, deletes and puts do
   assert.equal((await txn(fixture, { compare, success: free })).succeeded, true);
 });
 
-test('a comparison of two times is refused if their offsets would give the wrong answer', async (t) => {
+test('a comparison orders two times by their instants, and refuses a time that is not in RFC 3339', async (t) => {
   const fixture = await startFixture(t);
   const cases: [stored: string, given: string, isEarlier: boolean | RegExp][] = [
-    ['2027-01-01T05:00:00.000Z', '2027-01-01T09:00:00+09:00', /"2027-01-01T00:00:00.000Z"/],
-    ['2027-01-01T09:00:00+09:00', '2027-01-01T05:00:00.000Z', /Store and compare times in ISO 8601 and UTC/],
-    ['2027-01-01T05:00:00.000Z', 'Fri, 01 Jan 2021 00:00:00 GMT', /"2021-01-01T00:00:00.000Z"/],
+    ['2027-01-01T05:00:00.000Z', '2027-01-01T09:00:00+09:00', false],
+    ['2027-01-01T09:00:00+09:00', '2027-01-01T05:00:00.000Z', true],
+    ['2027-01-01T05:00:00.000Z', 'Fri, 01 Jan 2021 00:00:00 GMT', /is not in RFC 3339/],
     ['2027-01-01T05:00:00.000001+00:00', '2027-01-01T05:00:00.000002+00:00', true],
     ['2027-01-01T10:00:00+09:00', '2027-01-01T09:00:00+09:00', false],
     ['2027-03-27T12:00:00+01:00', '2027-03-28T12:00:00+02:00', true],
