@@ -5,14 +5,14 @@
 // 2. When all successors are ready, the set stores the *switch*. From then on, queries order times.
 // 3. One history window later, the text indexes are removed. Until then, they serve older read timestamps and cursors.
 
-import type { Revision } from '../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
 
 interface IndexSwitch {
   /** The successors are whole from this read timestamp on. */
   readonly revision: Revision;
-  /** The wall time at which the text indexes are removed. */
-  readonly endsAtMs: number;
+  /** When the text indexes are removed. The history follows the revision clock too, and a wall clock may be wrong. */
+  readonly endsAt: Revision;
 }
 
 /** The part of the schema set that is about indexes. */
@@ -62,21 +62,21 @@ export function hasConversionLeft(set: IndexCatalog | null): boolean {
 export function converted<T extends IndexCatalog>(
   set: T | null,
   wholeFrom: ReadonlyMap<number, Revision>,
-  nowMs: number,
+  now: Revision,
   windowMs: number,
 ): T | null {
   if (set === null || !hasConversionLeft(set)) return null;
   const { epoch, indexes = [], switched } = set;
   const successors = indexes.filter((each) => !isTextIndex(each));
   if (switched !== undefined)
-    return nowMs < switched.endsAtMs ? null : { ...set, epoch: epoch + 1, indexes: successors, switched: undefined };
+    return now < switched.endsAt ? null : { ...set, epoch: epoch + 1, indexes: successors, switched: undefined };
   const added = indexes
     .filter((each) => successorOf(set, each) === undefined)
     .map((each, i): IndexDefinition => ({ ...each, id: epoch + 1 + i, ordersTimes: true }));
   if (added.length > 0) return { ...set, epoch: epoch + added.length, indexes: [...indexes, ...added].sort(byName) };
   const revision = Math.max(...successors.map(({ id }) => wholeFrom.get(id) ?? Infinity));
   if (revision === Infinity) return null;
-  return { ...set, epoch: epoch + 1, switched: { revision, endsAtMs: nowMs + windowMs } };
+  return { ...set, epoch: epoch + 1, switched: { revision, endsAt: now + windowMs * REVISIONS_PER_MS } };
 }
 
 function awaitsSwitch(set: IndexCatalog | null): boolean {

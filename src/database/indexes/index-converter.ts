@@ -58,12 +58,11 @@ export class IndexConverter {
   }
 
   async #step(): Promise<void> {
-    const { setting, clock, logger, historyWindowMs } = this.#options;
+    const { setting, host, logger, historyWindowMs } = this.#options;
     const before = setting.current;
     const successors = before?.switched ? [] : (before?.indexes ?? []).filter((each) => !isTextIndex(each));
     const wholeFrom = await this.#wholeFrom(successors.map(({ id }) => id));
-    const next = (set: SchemaSet | null): SchemaSet | null =>
-      converted(set, wholeFrom, clock.wallMs(), historyWindowMs);
+    const next = (set: SchemaSet | null): SchemaSet | null => converted(set, wholeFrom, host.now(), historyWindowMs);
     if (this.#isClosed || next(setting.current) === null) return;
     const after = await setting.copy(next);
     if (after?.switched && !before?.switched)

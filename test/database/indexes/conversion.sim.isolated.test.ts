@@ -14,6 +14,7 @@ import { hold, reset } from './index-world.js';
 afterEach(reset);
 
 const WINDOW_MS = 20_000;
+const DAY_MS = 86_400_000;
 const TIMES = {
   a: '2027-01-09T18:00:00+09:00',
   b: '2027-01-09T10:00:00Z',
@@ -76,6 +77,20 @@ test('Rule switch-after-successors: text indexes serve until all successors are 
   await untilIndexes(world, 2);
   assert.deepEqual(await keys(world, SORTED), BY_INSTANT);
 });
+
+for (const [where, jumpMs] of Object.entries({ ahead: DAY_MS, behind: -DAY_MS })) {
+  test(`Rule switch-after-successors: text indexes stay for one history window if the leader's wall clock is a day ${where} at the switch`, async () => {
+    const world = await textWorld(3);
+    await upgrade(world);
+    const { clock } = world.machines[world.nodes.findIndex(({ host }) => host.meta.isServing)]!;
+    clock.jumpWall(jumpMs);
+    await untilSwitch(world);
+    clock.jumpWall(-jumpMs);
+    await world.scheduler.runFor(WINDOW_MS / 2);
+    assert.equal(world.nodes[0]!.indexes.known.length, 4);
+    await untilIndexes(world, 2);
+  });
+}
 
 test('Rule one-order-of-times: a snapshot keeps its order and its index across the switch, and "after" continues by instants', async () => {
   const world = await textWorld();
