@@ -21,7 +21,7 @@ the healing, that no acknowledged write is lost, and that each key's history is 
 Each seed also chooses any set of eight features. A feature's flag turns it on or off in every run.
   --seeds N         number of seeds (100)
   --first-seed K    first seed (1)
-  --fault KIND      only seeds whose runs may have this fault: node-change, power-loss, rewind, ...
+  --fault KIND      only seeds whose runs may have this fault: node-change, power-loss, rewind, conversion, ...
   --partitions N    number of partitions, from 1 to ${MAX_PARTITIONS} (each seed chooses 1, a few or 64)
   --zones yes|no    zones that are 30 to 150 ms apart, and get lost
   --queries yes|no  indexes and queries
@@ -49,7 +49,7 @@ Examples:
   ${command} --replay 74 --verbose         run one seed again
 Exit code 0: no promise was broken. 1: one was, or most calls got no answer. 2: wrong usage.`;
 
-const CHOSEN_FAULTS: readonly string[] = [...FAULTS, 'rewind'];
+const CHOSEN_FAULTS: readonly string[] = [...FAULTS, 'rewind', 'conversion'];
 const MAX_PARTITIONS = 64;
 const DEFAULT_SEEDS = 100;
 const DEFAULT_FIRST_SEED = 1;

@@ -5,7 +5,7 @@ import { Meetings } from './features/meetings.js';
 import { mayRewind, runMirrors } from './mirrors/run-mirrors.js';
 import { partitionCountOf } from './partition-counts.js';
 import { Reached } from './reached.js';
-import { ROOM_SEEDS, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
+import { CONVERSION_SEEDS, ROOM_SEEDS, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
 import type { Fault } from './swarm.js';
 import { runZones } from './zones/run-zones.js';
 
@@ -14,6 +14,8 @@ const LONG_ENOUGH = 100;
 /** The minimum share of client calls that must be neither rejected nor timed out. */
 const MIN_ANSWERED_SHARE = 0.3;
 const ROOM_SHARE = 0.5;
+/** The shares of ordinary runs with queries that convert their indexes. */
+const CONVERSION_SHARES = { withSplits: 0.8, withoutSplits: 0.2 };
 
 export class Totals {
   readonly reached: Reached = new Reached();
@@ -59,11 +61,23 @@ export interface Seeds {
   readonly first: number;
   readonly count: number;
   /** Only seeds whose runs may have this fault. */
-  readonly fault: Fault | 'rewind' | undefined;
+  readonly fault: Fault | 'rewind' | 'conversion' | undefined;
   /** These are on or off in every run. */
   readonly features: Partial<Features>;
   /** The number of partitions in every run. */
   readonly partitions: number | undefined;
+}
+
+/** Whether the seed's run converts its indexes, unless a flag turns queries off, or zones or mirrors on. */
+export function mayConvert(seed: number): boolean {
+  const { queries, splits, zones, mirrors } = featuresOf(seed);
+  const share = splits ? CONVERSION_SHARES.withSplits : CONVERSION_SHARES.withoutSplits;
+  return queries && !zones && !mirrors && new Prng(CONVERSION_SEEDS + seed).chance(share);
+}
+
+function mayHave(fault: NonNullable<Seeds['fault']>, seed: number): boolean {
+  if (fault === 'conversion') return mayConvert(seed);
+  return fault === 'rewind' ? mayRewind(seed) : swarmOf(seed).faults.has(fault);
 }
 
 /** Runs a seed as a campaign does. The seed decides about the partitions and each feature, unless the options do. */
@@ -71,7 +85,8 @@ export function runSeed(given: RunOptions): Promise<RunResult> {
   const features = { ...featuresOf(given.seed), ...given.features };
   const partitions = given.partitions ?? partitionCountOf(given.seed, features.splits);
   const hasRooms = new Prng(ROOM_SEEDS + given.seed).fork().chance(ROOM_SHARE);
-  const options = { hasRooms, ...given, features, partitions };
+  const hasConversion = features.queries && mayConvert(given.seed);
+  const options = { hasRooms, hasConversion, ...given, features, partitions };
   if (features.mirrors) return runMirrors({ ...options, hasRewind: mayRewind(given.seed) });
   return features.zones
     ? runZones(options)
@@ -86,7 +101,7 @@ export async function campaign(
   onSeed: (result: RunResult) => void,
 ): Promise<RunResult | null> {
   for (let seed = first, done = 0; done < count && !isOver(); seed++) {
-    if (fault !== undefined && !(fault === 'rewind' ? mayRewind(seed) : swarmOf(seed).faults.has(fault))) continue;
+    if (fault !== undefined && !mayHave(fault, seed)) continue;
     done++;
     const result = await runSeed({ seed, features, partitions });
     totals.add(result);

@@ -150,8 +150,13 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'queries planned again',
       'index builds that met an older lock',
       'index builds that changed their leader',
+      'kills during a conversion: building',
+      'kills during a conversion: switched',
+      'answers during a conversion that fit the order of text',
+      'repeated queries that name a converted index',
     ],
   },
+  { needs: ['queries', 'splits'], marks: ['splits during a conversion: building'] },
   {
     needs: ['feeds'],
     marks: [

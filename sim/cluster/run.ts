@@ -22,6 +22,7 @@ import { chooses, diceOf, namesOf, NO_FEATURES, type Features } from './features
 import { checkTxnQueuesIdle, HotKeys } from './hot-keys.js';
 import { RangeCommits } from './range-commits.js';
 import { KeyReuse } from './key-reuse.js';
+import { Converting, drawConversionKills, withShortHistory, type ConversionKill } from './queries/converting.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import { Reached } from './reached.js';
 import { ClusterRooms } from './rooms/cluster-rooms.js';
@@ -61,6 +62,10 @@ export const FAULTS_MS = 8_000;
 export const FIRST_FEATURE_FAULT = 1001;
 /** The number of the first split in the plan. */
 const FIRST_SPLIT = 2001;
+/** The number of the first kill during a conversion. */
+const FIRST_CONVERSION_KILL = 3001;
+/** The seed offset for a conversion. */
+export const CONVERSION_SEEDS = 2 ** 29;
 /** The number of calls in a run. Many more would take too long to check. */
 const CALLS = 1_500;
 /** A run with queries has fewer ordinary calls, because the document clients add their own. */
@@ -152,6 +157,8 @@ export interface RunOptions {
   readonly hasRewind?: boolean;
   /** Whether clients append and update (rooms/). By default not; in a campaign, half of the seeds do. */
   readonly hasRooms?: boolean;
+  /** Whether an ordinary run with queries converts its indexes. By default not; in a campaign, `mayConvert` decides. */
+  readonly hasConversion?: boolean;
 }
 
 export interface RunResult {
@@ -189,9 +196,11 @@ export async function runCluster({
   fillsDisks = false,
   mayBreakLink = false,
   hasRooms = false,
+  hasConversion = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
-  const founded = withPartitions(swarmOf(seed, prng), partitions);
+  const sized = withPartitions(swarmOf(seed, prng), partitions);
+  const founded = hasConversion ? withShortHistory(sized) : sized;
   const splits = given?.splits === true ? splitPlanOf({ seed, only, untilMs }, founded.groups, FAULTS_MS) : null;
   const drawn = withPartitions(founded, founded.groups, splits?.maxPartitions);
   const faults = drawFaultPlan(prng.fork(), drawn, FAULTS_MS);
@@ -222,9 +231,17 @@ export async function runCluster({
   cluster.reservesEverySeek = seed % RESERVED_SEEKS_EVERY === 5;
   const oracle = new ClientOracle(cluster, scheduler, history);
   const attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: 1 });
-  const splitting = splits && new Splitting({ cluster, scheduler, plan: splits, slowness: 1 });
+  const conversionDice = new Prng(CONVERSION_SEEDS + seed);
+  const converting =
+    hasConversion && queries !== null
+      ? new Converting({ cluster, scheduler, queries, prng: conversionDice.fork() })
+      : null;
+  const firstSplit = converting?.timeToSplit;
+  const splitting = splits && new Splitting({ cluster, scheduler, plan: splits, slowness: 1, firstSplit });
+  const kills = converting === null ? [] : drawConversionKills(conversionDice, FIRST_CONVERSION_KILL, FAULTS_MS);
   const plan = {
     splits: [...(splits?.splits ?? []), ...(splits?.faults ?? [])],
+    conversionKills: shortened(kills, only, untilMs),
     calls: callsOf(splits?.splits.at(-1)?.partitions ?? swarm.groups, queries),
     faults: shortened([...faults, ...slowReaders], only, untilMs),
     armedFailpoints: shortened(armedFailpoints, only, untilMs),
@@ -281,7 +298,7 @@ export async function runCluster({
   let failure: Error | null = null;
   try {
     const others = { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, rooms, queries, etcd, splitting };
-    await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
+    await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, { ...others, converting });
     await salvaging.check();
     if (fillsDisks && canFillDisks(seed, swarm, features)) {
       const fillDice = new Prng(FILLED_DISK_SEEDS + seed);
@@ -310,7 +327,7 @@ export async function runCluster({
     digest: trace.digest,
     swarm,
     features,
-    plan: [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints, ...plan.splits],
+    plan: allOf(plan),
     reached,
     operations: history.asked,
     answered: history.answered,
@@ -405,6 +422,7 @@ interface Others {
   readonly queries: QueryWorkload | null;
   readonly etcd: EtcdWorkload | null;
   readonly splitting: Splitting | null;
+  readonly converting: Converting | null;
 }
 
 interface Plan {
@@ -412,8 +430,13 @@ interface Plan {
   readonly armedFailpoints: readonly ArmedFailpoint[];
   readonly keyFaults: readonly KeyFault[];
   readonly splits: readonly PlannedFault[];
+  readonly conversionKills: readonly ConversionKill[];
   /** The number of calls that clients make during the faults. */
   readonly calls: number;
+}
+
+function allOf({ faults, keyFaults, armedFailpoints, splits, conversionKills }: Plan): PlannedFault[] {
+  return [...faults, ...keyFaults, ...armedFailpoints, ...splits, ...conversionKills];
 }
 
 async function live(
@@ -425,7 +448,20 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, rooms, queries, etcd, splitting }: Others,
+  {
+    watchings,
+    schemas,
+    access,
+    attached,
+    keyReuse,
+    hotKeys,
+    ranges,
+    rooms,
+    queries,
+    etcd,
+    splitting,
+    converting,
+  }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -466,8 +502,7 @@ async function live(
   if (schemas !== null) etcd?.addSchema();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
-  const all = [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints, ...plan.splits];
-  const standing = new StandingChecks({ cluster, scheduler, workload, plan: all, reached, onProbe });
+  const standing = new StandingChecks({ cluster, scheduler, workload, plan: allOf(plan), reached, onProbe });
   let isUndone = false;
   const endOutageIfStuck = async (): Promise<void> => {
     if (!isUndone) await endOutage(cluster);
@@ -479,6 +514,7 @@ async function live(
     injector.run(plan.armedFailpoints),
     attached.inflict(plan.keyFaults),
     splitting?.inflict(untilMs) ?? Promise.resolve(),
+    converting?.inflict(plan.conversionKills, untilMs) ?? Promise.resolve(),
   ];
   // A repair that never ends must fail by its own rule, whose message names the table.
   await scheduler.run(Promise.all(faulty), STUCK_MS + repairLimitMs(cluster));
@@ -509,7 +545,9 @@ async function live(
   if (!isWritten) throw new Error(`liveness: not every key was written ${HEAL_MS} ms after everything was healed`);
   if (isOneOut) reached.count('majorities that did without a node');
   await scheduler.run(endOutage(cluster), STUCK_MS);
+  await converting?.finishUpgrade();
   await splitting?.finish();
+  await converting?.finish();
   workload.stop();
   standing.stop();
   if (rooms !== null) await scheduler.run(rooms.stop(), STUCK_MS);

@@ -1,11 +1,12 @@
 import type { GroupJson } from '../../../src/base/query-json.js';
 import type { AggregateJson, QueryJson } from './request-json.js';
-import { modelCompare, modelMatches, modelSortValue } from './filter-model.js';
+import { modelCompare, modelCompareText, modelMatches, modelSortValue, type TimeOrder } from './filter-model.js';
 import { modelGroups } from './query-model.js';
 import { InvariantViolation } from '../invariant-violation.js';
 import { asBytes, type LiveRow, type RowHistory } from './row-history.js';
 
 const RULE = 'index-changes-no-answer';
+const ORDER_RULE = 'one-order-of-times';
 const SHOWN_KEY_CHARS = 24;
 
 export type Question =
@@ -29,23 +30,38 @@ export interface Answer {
   readonly groups: readonly GroupJson[];
   /** False: the client got only the first pages. */
   readonly isWhole: boolean;
+  /** The order that all pages must follow. With `either`, they must follow the same one. */
+  readonly order: TimeOrder | 'either';
   /** When the first page was asked for and when it came, as points in the order of all calls. */
   readonly invoked: number;
   readonly returned: number;
 }
 
-/** Throws unless the answer is what the slow models of test/encoding/json/ give for the values at its revision. */
-export function checkAgainstModel(answer: Answer, values: RowHistory): void {
+/** Throws unless the answer is what the slow models give for the values at its revision. Returns the order that fits. */
+export function checkAgainstModel(answer: Answer, values: RowHistory): TimeOrder {
+  const byInstants = modelProblem(answer, values, 'instants');
+  if (byInstants === null && answer.order !== 'text') return 'instants';
+  const byText = modelProblem(answer, values, 'text');
+  if (byText === null && answer.order !== 'instants') return 'text';
+  if (answer.order === 'either' && byText !== byInstants) {
+    const problems = `as text, ${byText}; as instants, ${byInstants}`;
+    throw new InvariantViolation(ORDER_RULE, `${describe(answer)} follows neither order of times: ${problems}`);
+  }
+  const problem = answer.order === 'text' ? byText : byInstants;
+  const rule = byText === null || byInstants === null ? ORDER_RULE : RULE;
+  throw new InvariantViolation(rule, `${describe(answer)} differs from the model: ${problem}`);
+}
+
+/** In an aggregate, `order` applies only to the filter. Its groups, `$min` and `$max` always follow the instants. */
+function modelProblem(answer: Answer, values: RowHistory, order: TimeOrder): string | null {
   const { question, revision } = answer;
   const { prefix, filter = {} } = question.request;
   const matching = values
     .liveUnder(asBytes(prefix), revision)
-    .filter(({ isJson, payload }) => isJson && modelMatches(filter, payload));
-  const problem =
-    question.kind === 'aggregate'
-      ? groupsProblem(answer.groups, JSON.parse(modelGroups(question.request, matching.map(payloadOf))))
-      : itemsProblem(answer, question.request, sorted(matching, question.request.sort ?? []).map(itemOf));
-  if (problem !== null) throw new InvariantViolation(RULE, `${describe(answer)} differs from the model: ${problem}`);
+    .filter(({ isJson, payload }) => isJson && modelMatches(filter, payload, order));
+  return question.kind === 'aggregate'
+    ? groupsProblem(answer.groups, JSON.parse(modelGroups(question.request, matching.map(payloadOf))))
+    : itemsProblem(answer, question.request, sorted(matching, question.request.sort ?? [], order).map(itemOf));
 }
 
 /** Throws unless the answer is that of a whole scan at the same revision. */
@@ -93,15 +109,16 @@ function itemsProblem({ items, isWhole }: Answer, request: QueryJson, all: reado
 }
 
 /** `rows` are in the order of keys, which break ties in the direction of the last path. */
-function sorted(rows: readonly LiveRow[], sort: readonly string[]): LiveRow[] {
+function sorted(rows: readonly LiveRow[], sort: readonly string[], order: TimeOrder): LiveRow[] {
+  const compare = order === 'text' ? modelCompareText : modelCompare;
   const signs = sort.map((path) => (path.startsWith('-') ? -1 : 1));
   const ranked = (signs.at(-1) === -1 ? rows.toReversed() : rows).map((row) => {
     return {
       row,
-      fields: sort.map((path) => modelSortValue(row.payload, path.replace(/^-/, ''), path.startsWith('-'))),
+      fields: sort.map((path) => modelSortValue(row.payload, path.replace(/^-/, ''), path.startsWith('-'), order)),
     };
   });
-  ranked.sort((a, b) => signs.map((sign, i) => sign * modelCompare(a.fields[i]!, b.fields[i]!)).find(Boolean) ?? 0);
+  ranked.sort((a, b) => signs.map((sign, i) => sign * compare(a.fields[i]!, b.fields[i]!)).find(Boolean) ?? 0);
   return ranked.map(({ row }) => row);
 }
 

@@ -10,18 +10,21 @@ interface Decimal {
 type Value = { readonly text: string } & (
   | { readonly type: 'null' | 'false' | 'true' }
   | { readonly type: 'number'; readonly number: Decimal }
-  | { readonly type: 'string'; readonly string: string }
+  | { readonly type: 'string'; readonly string: string; readonly order?: TimeOrder }
   | { readonly type: 'array'; readonly items: readonly Value[] }
   | { readonly type: 'object'; readonly members: ReadonlyMap<string | number, Value>; readonly list: readonly Member[] }
 );
 type Member = readonly [name: string, value: Value];
 
+/** Until the indexes of release 0.12.0 are converted, a query orders times as text, and all arrays tie in its sort. */
+export type TimeOrder = 'text' | 'instants';
+
 const NULL: Value = { type: 'null', text: 'null' };
 const RANKS = { null: 0, false: 1, true: 2, number: 3, string: 4, array: 5, object: 5 };
 
 /** Whether a value matches. Both are JSON texts; the filter may be an object too. */
-export function modelMatches(filter: string | object, value: string): boolean {
-  return matches(parse(typeof filter === 'string' ? filter : JSON.stringify(filter)), parse(value));
+export function modelMatches(filter: string | object, value: string, order: TimeOrder = 'instants'): boolean {
+  return matches(parse(typeof filter === 'string' ? filter : JSON.stringify(filter), order), parse(value));
 }
 
 /** Compares two JSON texts as `sort` does, or only their first `length` bytes or digits. */
@@ -35,8 +38,14 @@ export function modelCompareText(a: string, b: string): number {
 }
 
 /** The JSON text by which a value sorts. */
-export function modelSortValue(value: string, path: string, isDescending: boolean): string {
-  const { values, isMissing } = modelValues(value, path);
+export function modelSortValue(
+  value: string,
+  path: string,
+  isDescending: boolean,
+  order: TimeOrder = 'instants',
+): string {
+  const { values, isMissing, hasArray } = modelValues(value, path);
+  if (order === 'text' && hasArray) return '[]';
   const hasNull = isMissing || hasGap(parse(value), stepsOf(path));
   const sorted = [...values, ...(hasNull ? ['null'] : [])].sort((a, b) => modelCompare(a, b));
   return sorted.at(isDescending ? -1 : 0) ?? 'null';
@@ -57,13 +66,13 @@ export function modelValues(value: string, path: string): { values: string[]; is
   };
 }
 
-function parse(text: string): Value {
+function parse(text: string, order: TimeOrder = 'instants'): Value {
   const tokens = [...text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{}]|[^\s[\]{},:]+/gs)];
   let next = 0;
   const value = (): Value => {
     const { 0: token, index } = tokens[next++]!;
     if (token === 'null' || token === 'false' || token === 'true') return { type: token, text: token };
-    if (token.startsWith('"')) return { type: 'string', string: JSON.parse(token) as string, text: token };
+    if (token.startsWith('"')) return { type: 'string', string: JSON.parse(token) as string, order, text: token };
     if (token !== '[' && token !== '{') return { type: 'number', number: decimal(token), text: token };
     const items: Value[] = [];
     while (tokens[next]![0] !== ']' && tokens[next]![0] !== '}') items.push(value());
@@ -234,7 +243,8 @@ const TIME =
 
 /** Returns a string that is in the order of a time's instant, and any other value as it is. */
 function ordered(value: Value): Value {
-  const parts = value.type === 'string' && value.string.length <= 64 ? TIME.exec(value.string) : null;
+  const mayBeTime = value.type === 'string' && value.order !== 'text' && value.string.length <= 64;
+  const parts = mayBeTime ? TIME.exec(value.string) : null;
   if (parts === null) return value;
   const [, date, minute, second, fraction = '', zone] = parts;
   if (new Date(date!).toJSON()?.startsWith(date!) !== true) return value;

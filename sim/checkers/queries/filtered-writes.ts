@@ -8,6 +8,8 @@ export interface FilteredRun {
   readonly filter: object;
   /** The text of the patch, or null for a delete. */
   readonly patch: string | null;
+  /** A step may have ordered times as text. It then misses the values that match only by their instants. */
+  mayOrderText: boolean;
   readonly attempted: Set<string>;
   readonly written: { readonly key: string; readonly revision: number }[];
   /**
@@ -19,7 +21,7 @@ export interface FilteredRun {
 
 /** Checks the rules filtered-writes-match and returned-call-changes-nothing against the committed versions of all keys. */
 export function checkFilteredRun(
-  { prefix, filter, patch, attempted, written, span }: FilteredRun,
+  { prefix, filter, patch, mayOrderText, attempted, written, span }: FilteredRun,
   values: RowHistory,
 ): void {
   const violation = (problem: string, rule = 'filtered-writes-match'): InvariantViolation =>
@@ -43,7 +45,8 @@ export function checkFilteredRun(
   if (span === null) return;
   for (const row of values.liveUnder(asBytes(prefix), span.from)) {
     const isUnchanged = values.find(row.key, span.to) === row;
-    if (isUnchanged && matches(row) && !attempted.has(row.key)) throw violation(`missed ${row.key}`);
+    if (!isUnchanged || !matches(row) || attempted.has(row.key)) continue;
+    if (!mayOrderText || modelMatches(filter, row.payload, 'text')) throw violation(`missed ${row.key}`);
   }
 }
 

@@ -12,12 +12,16 @@ import type { Row, WrittenEntry } from './written-entries.js';
 const PROGRESS = 0;
 const ADOPTED_KEY = Buffer.from(ADOPTED.bytes).toString('latin1');
 
+export interface StoredSet extends SchemaSet {
+  readonly revision: number;
+}
+
 /** Each set of schemas and indexes that the cluster has had, oldest first. */
-export function setsIn(metaLog: readonly WrittenEntry[]): SchemaSet[] {
+export function setsIn(metaLog: readonly WrittenEntry[]): StoredSet[] {
   return metaLog
     .flatMap(({ rows }) => rows)
     .filter(({ namespace, key }) => namespace === CLUSTER_DATA && key === SCHEMA_SET.name)
-    .map(({ payload }) => JSON.parse(payload!) as SchemaSet);
+    .map(({ payload, revision }) => ({ ...(JSON.parse(payload!) as SchemaSet), revision }));
 }
 
 /**
@@ -28,6 +32,8 @@ export function setsIn(metaLog: readonly WrittenEntry[]): SchemaSet[] {
 export class IndexRowChecker {
   /** Builds that were begun by one leader, and went on under another. */
   handedOverBuilds = 0;
+  /** By id: the revision at which the index was first ready. A split may repeat the row that says so. */
+  readonly firstReadyAt = new Map<number, number>();
   readonly #partition: number;
   readonly #sets: () => readonly SchemaSet[];
   readonly #indexes = new Map<number, Index>();
@@ -110,6 +116,7 @@ export class IndexRowChecker {
     const { phase, last } = readProgress(record, 0, record.length);
     this.#phases.set(id, phase);
     if (phase === 'ready') this.#readyFrom.set(id, revision);
+    if (phase === 'ready' && !this.firstReadyAt.has(id)) this.firstReadyAt.set(id, revision);
     if (phase === 'removing') return;
     if ((this.#buildTerms.get(id) ?? term) !== term) this.handedOverBuilds++;
     if (last.length > 0) this.#buildTerms.set(id, term);

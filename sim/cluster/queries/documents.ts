@@ -25,6 +25,24 @@ const LONG_KEY_TAIL = '-'.repeat(1030);
 const MANY_TAGS = JSON.stringify(['x', ...Array.from({ length: 101 }, (_, i) => i)]);
 /** Index rows have only the first 256 bytes, so these texts tie there. */
 const LONG_TEXTS = ['a', 'b'].map((end) => 'z'.repeat(260) + end);
+/** The order of these texts differs from that of their instants. Five of them are 10:00 in UTC. */
+const TIMES = [
+  '2027-01-09T10:00:00Z',
+  '2027-01-09T10:00:00.000Z',
+  '2027-01-09T10:00:00.5Z',
+  '2027-01-09T10:00:00.25Z',
+  '2027-01-09T10:00:00.250001Z',
+  '2027-01-09T09:59:59.999Z',
+  '2027-01-09 10:00:00+00:00',
+  '2027-01-09 11:00:00.5Z',
+  '2027-01-09T19:00:00+09:00',
+  '2027-01-10T03:30:00.5+09:00',
+  '2027-01-08T23:00:00-11:00',
+];
+/** These are no times, so they are compared with the stored text. */
+const WITHOUT_ZONE = ['2027-01-09', '2027-01-10', '2027-01-09T10:00:00', '2027-01-09T10:00:00.3', '2027-01-09 10:30'];
+/** A text index on the elements of this path lacks some of them (src/database/index-catalog/conversion.ts). */
+export const NUMERAL_BEFORE_ARRAY = 'items.0.sizes';
 
 /** What filters compare each path with. */
 const OPERANDS: Readonly<Record<string, readonly FilterOperand[]>> = {
@@ -33,8 +51,21 @@ const OPERANDS: Readonly<Record<string, readonly FilterOperand[]>> = {
   tags: ['x', 'y', 'z', 1, null],
   '$.tags[0]': ['x', 'y', 'z', 1, null],
   'address.city': ['Oslo', 'Rome', 'Århus', null],
+  address: ['Oslo', null],
+  at: [...TIMES, ...WITHOUT_ZONE, null],
+  'items.sku': ['p', 'q', 'r', null],
+  'items.0.sku': ['p', 'q', 'r', null],
+  [NUMERAL_BEFORE_ARRAY]: [1, 2, 3, null],
 };
-const PATHS = Object.keys(OPERANDS);
+/** The objects and arrays that only an equality may have. */
+const CONTAINERS: Readonly<Record<string, readonly object[]>> = {
+  status: [{}, []],
+  tags: [['x'], ['x', 'y'], ['y', 'x'], [], { a: 1 }],
+  address: [{ city: 'Oslo' }, { city: 'Rome' }, {}, [{ city: 'Oslo' }, { city: 'Rome' }]],
+  [NUMERAL_BEFORE_ARRAY]: [[1, 2], [3]],
+};
+const CONTAINER_SHARE = 0.15;
+const PATHS = [...Object.keys(OPERANDS), 'at', 'at'];
 
 /** The JSON texts of each member: typical values, and unusual values. */
 const MEMBERS: Readonly<Record<string, readonly [readonly string[], readonly string[]]>> = {
@@ -54,12 +85,30 @@ const MEMBERS: Readonly<Record<string, readonly [readonly string[], readonly str
     ['{"city":"Oslo"}', '{"city":"Rome"}', '{"city":"Århus"}'],
     ['{}', '"Oslo"', '{"city":["Oslo","Rome"]}', '[{"city":"Oslo"},{"city":"Rome"}]', '[{"city":"Rome"},{}]', '[1]'],
   ],
+  at: [
+    TIMES.map((time) => `"${time}"`),
+    [
+      ...[...WITHOUT_ZONE, '2027-02-30T10:00:00Z', '2027-01-09t10:00:00z', null, 1].map((each) => JSON.stringify(each)),
+      '"2027-01-09T19:00:00\\u002b09:00"',
+      ...[0, 2, 7].map((first) => JSON.stringify(TIMES.slice(first, first + 3))),
+    ],
+  ],
+  items: [
+    ['[{"sku":"p","sizes":[1,2]}]', '[{"sku":"q","sizes":[3]},{"sku":"p"}]', '[{"sku":"r"},{"sku":"q","sizes":[1]}]'],
+    ['[]', '["p"]', '{"0":{"sku":"q","sizes":2}}', '[{"0":{"sku":"r"},"sku":"p"}]', '[{"sku":["r","p"]},{}]'],
+  ],
 };
 const NO_OBJECTS = ['"open"', '3', 'null', '[]', '[{"status":"open","total":2}]'];
 const MISSING_SHARE = 0.15;
 const ODD_SHARE = 0.15;
 
+const FIELDS_WITH_TIMES = [['at'], ['at'], ['at[]'], ['status', 'at'], ['at', 'total'], ['tags[]', 'at']];
 const FIELDS = [
+  ...FIELDS_WITH_TIMES,
+  ['items.0.sku'],
+  ['items.0.sku', 'at'],
+  ['items.sku[]'],
+  [`${NUMERAL_BEFORE_ARRAY}[]`],
   ['status'],
   ['total'],
   ['tags[]'],
@@ -78,6 +127,8 @@ const COMPUTED: readonly ComputeJson[] = [
   { $avg: 'total' },
   { $min: 'status' },
   { $max: 'total' },
+  { $min: 'at' },
+  { $max: 'at' },
   { $quantile: 'total', q: 0.5 },
 ];
 
@@ -106,6 +157,10 @@ function anyMember(prng: Prng, name: string): string {
 
 export function anyDefinition(prng: Prng): IndexDefinitionJson {
   return { prefix: prng.pick(PREFIXES), fields: prng.pick(FIELDS) };
+}
+
+export function anyDefinitionWithTimes(prng: Prng): IndexDefinitionJson {
+  return { prefix: DOCUMENTS, fields: prng.pick(FIELDS_WITH_TIMES) };
 }
 
 /** A question that the index fits in most cases, or any question. Each of `others` adds a branch to an `$or`. */
@@ -172,8 +227,12 @@ function anyFilter(prng: Prng): Filter {
   return Object.fromEntries(paths.map((path) => [path, prng.pick([anyEquality, anyRange, anyOther])(prng, path)]));
 }
 
+function anyOperand(prng: Prng, path: string): FilterOperand | object {
+  return prng.pick<FilterOperand | object>((prng.chance(CONTAINER_SHARE) && CONTAINERS[path]) || OPERANDS[path]!);
+}
+
 function anyEquality(prng: Prng, path: string): FilterOperators {
-  const operand = (): FilterOperand => prng.pick(OPERANDS[path]!);
+  const operand = (): FilterOperand | object => anyOperand(prng, path);
   if (prng.chance(0.5)) return { $eq: operand() };
   return prng.chance(0.8) ? { $in: [operand(), operand(), operand()] } : { $all: [operand(), operand()] };
 }
@@ -186,7 +245,7 @@ function anyRange(prng: Prng, path: string): FilterOperators {
 }
 
 function anyOther(prng: Prng, path: string): FilterOperators {
-  const operand = prng.pick(OPERANDS[path]!);
+  const operand = anyOperand(prng, path);
   return prng.pick<FilterOperators>([
     { $ne: operand },
     { $nin: [operand] },

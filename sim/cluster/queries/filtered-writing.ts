@@ -43,7 +43,7 @@ export async function writeByAnyFilter(
   const isRepeated = prng.chance(REPEATED_SHARE);
   const hasRunId = isRepeated && prng.chance(RUN_ID_SHARE);
   const patch = hasRunId ? JSON_PATCH : prng.chance(0.2) ? null : anyMergePatch(prng);
-  const query = { ...selection, limit, ...(index && { index: true }) };
+  const query = { ...selection, limit, ...(index && world.mayDemandIndex(selection) && { index: true }) };
   const writer = new FilteredWriter(world, prng, query, patch);
   await writer.run(isRepeated);
   if (hasRunId) await writer.run(isRepeated);
@@ -68,7 +68,7 @@ export class FilteredWriter {
   /** `patch` is null for a delete. A JSON patch gets a run id. */
   constructor(world: QueryWorld, prng: Prng, query: { prefix: string; filter: object }, patch: string | null) {
     const { prefix, filter } = query;
-    this.record = { prefix, filter, patch, attempted: new Set(), written: [], span: null };
+    this.record = { prefix, filter, patch, mayOrderText: false, attempted: new Set(), written: [], span: null };
     this.#world = world;
     this.#prng = prng;
     this.#text = JSON.stringify(query);
@@ -138,7 +138,8 @@ export class FilteredWriter {
   }
 
   #ask(position: RunPosition | null, request: Request, session?: SessionCall): Promise<StepResult | CairnError | null> {
-    return this.#world.ask(this.#text, (service, { machine }) => {
+    return this.#world.ask(this.#text, (service, { machine, node }) => {
+      this.record.mayOrderText ||= this.#world.orderAt(node)(0) !== 'instants';
       const context = {
         service: recording(service, this.record, this.#world),
         clock: machine.clock,

@@ -1,12 +1,12 @@
 import { CairnError } from '../../../src/base/errors.js';
 import { hashKey } from '../../../src/database/commands/key.js';
-import type { SchemaSet } from '../../../src/database/schemas/schema-set.js';
 import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { checkAgainstModel } from '../../checkers/queries/answers.js';
+import { checkConversion } from '../../checkers/queries/conversion.js';
 import { checkFilteredRun, type FilteredRun } from '../../checkers/queries/filtered-writes.js';
-import { IndexRowChecker, setsIn } from '../../checkers/queries/index-rows.js';
+import { IndexRowChecker, setsIn, type StoredSet } from '../../checkers/queries/index-rows.js';
 import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.js';
 import { RowHistory } from '../../checkers/queries/row-history.js';
 import { WrittenEntries, type Row, type WrittenEntry } from '../../checkers/queries/written-entries.js';
@@ -48,9 +48,14 @@ export class QueryChecks {
       await this.#until('liveness', () => this.#unanswered(prefix, name, fields));
     }
     this.#checkAnswers();
-    const sets = (): SchemaSet[] => setsIn(this.#logOf(({ host }) => host.meta));
+    const sets = (): StoredSet[] => setsIn(this.#logOf(({ host }) => host.meta));
     const checkers = Array.from({ length: world.cluster.groups }, (_, i) => new IndexRowChecker(i, sets));
     await this.#checkRows(checkers);
+    checkConversion(
+      sets(),
+      checkers.map(({ firstReadyAt }) => firstReadyAt),
+      world.cluster.historyWindowMs,
+    );
     for (const name of Array.from(indexes.wanted.keys())) await indexes.remove(name);
     await this.#checkRows(checkers);
     for (const each of checkers) world.reached.count('index builds that changed their leader', each.handedOverBuilds);
@@ -71,7 +76,10 @@ export class QueryChecks {
       for (const row of rows) if (row.namespace === USER_DATA) values.add(row);
     }
     checkWritesKept(writes.answered, values);
-    for (const answer of querying.answers) checkAgainstModel(answer, values);
+    for (const answer of querying.answers) {
+      const order = checkAgainstModel(answer, values);
+      if (answer.order === 'either') world.reached.count(`answers during a conversion that fit the order of ${order}`);
+    }
     for (const run of this.filteredRuns) checkFilteredRun(run, values);
     checkRealTime(querying.answers, writes.answered, values);
     world.reached.count('answers compared with the model', querying.answers.length);

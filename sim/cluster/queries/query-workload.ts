@@ -1,7 +1,8 @@
+import type { Question } from '../../checkers/queries/answers.js';
 import type { Prng } from '../../prng.js';
 import type { QuerySetup } from '../sim-cluster.js';
 import { DocumentWrites } from './document-writes.js';
-import { anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.js';
+import { anyDefinitionWithTimes, anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.js';
 import { writeByAnyFilter } from './filtered-writing.js';
 import { IndexChanges } from './index-changes.js';
 import { QueryChecks } from './query-checks.js';
@@ -17,6 +18,10 @@ const ASKERS = 3;
 const PAGE_PAUSE_MS = 150;
 /** A historical query uses the revision of one of this many most recent writes. */
 const REMEMBERED_WRITES = 100;
+/** In a run with a conversion, the operator creates these indexes first, and keeps them. */
+const LASTING_INDEXES = ['e', 'f'];
+/** The share of questions that repeat one which a lasting index has served. */
+const REPEATED_SHARE = 0.25;
 
 export function drawQuerySetup(prng: Prng): QuerySetup {
   return {
@@ -50,6 +55,21 @@ export class QueryWorkload {
     this.checks = new QueryChecks({ world, writes: this.#writes, indexes: this.#indexes, querying: this.#querying });
   }
 
+  /** Call this before `start` if the cluster begins with text indexes. */
+  expectConversion(): void {
+    this.#world.mayOrderText = true;
+    for (const name of LASTING_INDEXES) this.#querying.lastingIndexes.add(name);
+  }
+
+  /** From now on, every query must order times as instants. */
+  expectInstants(): void {
+    this.#world.mayOrderText = false;
+  }
+
+  get hasLastingIndexServed(): boolean {
+    return this.#querying.served.size > 0;
+  }
+
   /** A run that lasts longer than an ordinary one stretches the pauses of the clients by `slowness`, and the operator's less. */
   start(slowness = 1): void {
     const prng = this.#prng;
@@ -57,7 +77,7 @@ export class QueryWorkload {
     const clients = (count: number, pauseMs: number, act: () => Promise<unknown>): Promise<void>[] =>
       Array.from({ length: count }, () => this.#repeat(count * pauseMs * slowness, act));
     this.#running = Promise.all([
-      this.#repeat(prng.pick([200, 600, 1500]) * Math.sqrt(slowness), () => this.#indexes.changeAny()),
+      this.#changeIndexes(prng.pick([200, 600, 1500]) * Math.sqrt(slowness)),
       ...clients(writers, WRITE_PAUSE_MS, () => this.#writes.sendAny()),
       ...clients(ASKERS, QUESTION_PAUSE_MS, () => this.#askAny()),
       ...clients(1, FILTERED_WRITE_PAUSE_MS, () => this.#writeByFilter()),
@@ -77,6 +97,12 @@ export class QueryWorkload {
     }
   }
 
+  async #changeIndexes(longestPauseMs: number): Promise<void> {
+    for (const name of this.#querying.lastingIndexes)
+      await this.#indexes.create(name, anyDefinitionWithTimes(this.#prng));
+    await this.#repeat(longestPauseMs, () => this.#indexes.changeAny());
+  }
+
   async #writeByFilter(): Promise<void> {
     const index = this.#prng.pick([null, ...this.#indexes.wanted.values()]);
     this.checks.filteredRuns.push(await writeByAnyFilter(this.#world, this.#prng, index));
@@ -84,17 +110,26 @@ export class QueryWorkload {
 
   async #askAny(): Promise<void> {
     const prng = this.#prng;
-    const indexes = [...this.#indexes.wanted];
-    const [name, definition] = indexes.length > 0 && prng.chance(0.8) ? prng.pick(indexes) : [undefined, null];
-    // With so few keys the planner would mostly scan.
-    const index = name === undefined ? prng.pick([undefined, false]) : prng.pick([name, true, undefined]);
+    const { served } = this.#querying;
+    const question =
+      served.size > 0 && prng.chance(REPEATED_SHARE) ? prng.pick([...served.values()]).question : this.#newQuestion();
     const past = this.#writes.answered.slice(-REMEMBERED_WRITES);
     const at = past.length > 0 && prng.chance(0.25) ? prng.pick(past).revision - prng.below(2) : undefined;
     const pause = async (): Promise<void> => {
       if (!this.#isStopped && prng.chance(0.1)) await this.#world.scheduler.sleep(prng.unit() * PAGE_PAUSE_MS);
     };
+    await this.#querying.askAndScan(withMembers(question, { at }), pause);
+  }
+
+  #newQuestion(): Question {
+    const prng = this.#prng;
+    const indexes = [...this.#indexes.wanted];
+    const [name, definition] = indexes.length > 0 && prng.chance(0.8) ? prng.pick(indexes) : [undefined, null];
+    // With so few keys the planner would mostly scan.
+    const index = name === undefined ? prng.pick([undefined, false]) : prng.pick([name, true, undefined]);
     const otherBranches = definition === null ? 0 : prng.pick([0, 0, 0, 1, 2]);
     const others = Array.from({ length: otherBranches }, () => prng.pick(indexes)[1]);
-    await this.#querying.askAndScan(withMembers(anyQuestion(prng, definition, others), { index, at }), pause);
+    const question = anyQuestion(prng, definition, others);
+    return this.#world.mayDemandIndex(question.request) ? withMembers(question, { index }) : question;
   }
 }

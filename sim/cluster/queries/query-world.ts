@@ -1,12 +1,17 @@
 import { CairnError } from '../../../src/base/errors.js';
 import type { Prng } from '../../prng.js';
 import type { Service } from '../../../src/database/service/service.js';
+import type { Node } from '../../../src/server/node/node.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import type { Answer } from '../../checkers/queries/answers.js';
+import type { SelectionJson } from '../../checkers/queries/request-json.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import type { Running } from '../host.js';
 import type { Reached } from '../reached.js';
 import { arriving } from '../sim-client.js';
 import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
+import { schemaSetOf, stageOf } from './conversion-stages.js';
+import { NUMERAL_BEFORE_ARRAY } from './documents.js';
 
 const TIMEOUT_MS = 2_500;
 /** No fault explains these answers to a valid request. */
@@ -25,6 +30,8 @@ export class QueryWorld {
   readonly reached: Reached;
   /** Picks the node of each call. A staged test replaces it. */
   anyNode: () => Running | null;
+  /** True from the start of a run with a conversion, until all nodes know that the conversion has ended. */
+  mayOrderText = false;
   #points = 0;
 
   constructor({ cluster, scheduler, prng }: QueryWorldOptions) {
@@ -37,6 +44,22 @@ export class QueryWorld {
   /** Returns a strictly increasing number, which orders the starts and ends of calls. */
   point(): number {
     return ++this.#points;
+  }
+
+  /** Tells for each read timestamp which order of times the node owes to a query that it receives now. */
+  orderAt(node: Node): (revision: number) => Answer['order'] {
+    if (!this.mayOrderText) return () => 'instants';
+    const stage = stageOf(node);
+    const from = stage === 'ended' ? 0 : (schemaSetOf(node)?.switched?.revision ?? Infinity);
+    return (revision) => {
+      if (revision >= from) return 'instants';
+      return stageOf(node) === 'old version' ? 'text' : 'either';
+    };
+  }
+
+  /** A request that demands an index gets even a text index that lacks elements, and may then miss keys. */
+  mayDemandIndex({ filter = {} }: SelectionJson): boolean {
+    return !this.mayOrderText || !JSON.stringify(filter).includes(NUMERAL_BEFORE_ARRAY);
   }
 
   /** Resolves with null if the node is down or does not answer in time. */

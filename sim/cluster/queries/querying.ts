@@ -4,6 +4,7 @@ import type { QueryPageJson } from '../../checkers/queries/request-json.js';
 import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { checkAgainstScan, type Answer, type AnsweredItem, type Question } from '../../checkers/queries/answers.js';
+import { stageOf } from './conversion-stages.js';
 import type { QueryWorld } from './query-world.js';
 
 const TRIES_OF_PAGE = 3;
@@ -12,13 +13,19 @@ const RETRY_MS = 30;
 const MAX_PAGES = 500;
 const INDEX_ERRORS: ReadonlySet<string> = new Set(['index_not_found', 'index_refused']);
 
-type Page = Partial<QueryPageJson<AnsweredItem> & GroupsJson> & Pick<GroupsJson, 'revision' | 'plan'>;
+type Page = Partial<QueryPageJson<AnsweredItem> & GroupsJson> &
+  Pick<GroupsJson, 'revision' | 'plan'> &
+  Pick<Answer, 'order'>;
 
 /** Clients that send queries. Each page may go to another node. */
 export class Querying {
   readonly answers: Answer[] = [];
   /** The last error, or null after a call that got no answer. */
   refusal: CairnError | null = null;
+  /** The names of the indexes that nobody removes during a conversion. */
+  readonly lastingIndexes = new Set<string>();
+  /** The first answer to each question that names a lasting index, by its request without `at` and `cursor`. */
+  readonly served = new Map<string, Pick<Answer, 'question' | 'revision'>>();
   readonly #world: QueryWorld;
 
   constructor(world: QueryWorld) {
@@ -31,7 +38,7 @@ export class Querying {
     if (answer === null || answer.plans.every((index) => index === null)) return answer;
     const members = { at: answer.revision, index: false, ...(question.kind === 'query' && { limit: 100 }) };
     const scan = await this.ask(withMembers(question, members));
-    if (scan?.isWhole !== true) return answer;
+    if (scan?.isWhole !== true || answer.order === 'either' || scan.order !== answer.order) return answer;
     checkAgainstScan(answer, scan);
     this.#world.reached.count('answers of an index compared with a scan');
     return answer;
@@ -44,6 +51,7 @@ export class Querying {
     if (first === null) return null;
     const returned = this.#world.point();
     const pages = [first];
+    this.#rememberServed(question, first);
     for (let { cursor } = first; cursor !== undefined; { cursor } = pages.at(-1)!) {
       if (pages.length === MAX_PAGES) throw wrongPage(question, `has more than ${MAX_PAGES} pages`);
       await betweenPages?.();
@@ -59,6 +67,7 @@ export class Querying {
       items: pages.flatMap(({ items = [] }) => items),
       groups: first.groups ?? [],
       isWhole: pages.at(-1)!.cursor === undefined,
+      order: first.order,
       invoked,
       returned,
     };
@@ -73,18 +82,43 @@ export class Querying {
     const text = JSON.stringify(question.request);
     const request = (question.kind === 'query' ? parseQuery : parseAggregate)(Buffer.from(text));
     for (let tries = 0; tries < TRIES_OF_PAGE; tries++) {
-      const bytes = await this.#world.ask(text, (service) => service.query(request, {}));
-      if (bytes instanceof Uint8Array) return checked(question, JSON.parse(Buffer.from(bytes).toString()) as Page);
-      this.refusal = bytes;
-      reached.count(`queries refused: ${bytes?.code ?? 'no answer'}`);
-      if (bytes instanceof CairnError && INDEX_ERRORS.has(bytes.code)) {
-        if (!question.request.index) throw wrongPage(question, `demands no index, and got ${bytes.code}`);
+      const served = this.served.get(withoutPosition(question));
+      const answer = await this.#world.ask(text, async (service, { node }): Promise<Page> => {
+        const orderAt = this.#world.orderAt(node);
+        const page = JSON.parse(Buffer.from(await service.query(request, {})).toString()) as Page;
+        return { ...page, order: orderAt(page.revision) };
+      });
+      if (answer !== null && !(answer instanceof CairnError)) return checked(question, answer);
+      this.refusal = answer;
+      reached.count(`queries refused: ${answer?.code ?? 'no answer'}`);
+      if (answer !== null && INDEX_ERRORS.has(answer.code)) {
+        if (!question.request.index) throw wrongPage(question, `demands no index, and got ${answer.code}`);
+        if (served !== undefined) this.#checkRefusal(question, served.revision, answer);
         break;
       }
-      if (bytes?.code === 'history_gone') break;
+      if (answer?.code === 'history_gone' || answer?.code === 'not_implemented') break;
       await scheduler.sleep(RETRY_MS);
     }
     return null;
+  }
+
+  #rememberServed(question: Question, { revision }: Page): void {
+    const { index } = question.request;
+    const key = withoutPosition(question);
+    if (typeof index !== 'string' || !this.lastingIndexes.has(index)) return;
+    if (this.served.has(key)) this.#world.reached.count('repeated queries that name a converted index');
+    else this.served.set(key, { question, revision });
+  }
+
+  /** A lasting index has served the question at `servedAt`. Only the end of the text indexes takes older revisions away. */
+  #checkRefusal({ kind, request }: Question, servedAt: number, { message }: CairnError): void {
+    const hasEnded = this.#world.cluster.hosts.some(
+      ({ running }) => running !== null && stageOf(running.node) === 'ended',
+    );
+    const isPast = request.at !== undefined || 'cursor' in request;
+    if ((request.at ?? Infinity) < servedAt || (isPast && hasEnded)) return;
+    const problem = `the ${kind} ${JSON.stringify(request)} was answered @${servedAt}, and later refused: ${message}`;
+    throw new InvariantViolation('switch-after-successors', problem);
   }
 
   #count({ question, plans }: Answer): void {
@@ -98,6 +132,10 @@ export class Querying {
 
 export function withMembers(question: Question, members: object): Question {
   return { ...question, request: { ...question.request, ...members } };
+}
+
+function withoutPosition(question: Question): string {
+  return JSON.stringify(withMembers(question, { at: undefined, cursor: undefined }));
 }
 
 function checked(question: Question, page: Page): Page {

@@ -35,6 +35,8 @@ export interface SplittingOptions {
   readonly plan: SplitPlan;
   /** Stretches the times, for a run with slower links or ticks than an ordinary one. */
   readonly slowness: number;
+  /** The first split begins when this resolves, instead of at its planned time. */
+  readonly firstSplit?: Promise<void> | undefined;
 }
 
 export class Splitting {
@@ -100,10 +102,11 @@ export class Splitting {
   }
 
   async #operate(): Promise<void> {
-    const { cluster, scheduler, plan } = this.#options;
+    const { cluster, scheduler, plan, firstSplit } = this.#options;
     const startMs = scheduler.nowMs;
     for (const split of plan.splits) {
-      await scheduler.sleep(Math.max(0, startMs + split.atMs - scheduler.nowMs));
+      await ((split === plan.splits[0] && firstSplit) ||
+        scheduler.sleep(Math.max(0, startMs + split.atMs - scheduler.nowMs)));
       const before = cluster.groups;
       await this.#perform(split);
       await this.#until(() => this.#isAtRest || this.#givesUp);

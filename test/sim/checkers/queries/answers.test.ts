@@ -23,7 +23,8 @@ const OPEN: QueryJson = { prefix: '', filter: { status: 'open' }, keysOnly: true
 function answer(keys: string, revision = 25, members: Partial<QueryJson> = {}, rest: Partial<Answer> = {}): Answer {
   const items = keys.split(' ').map((key) => ({ key, revision: VALUES.newest(key, revision)!.revision }));
   const question = { kind: 'query', request: { ...OPEN, ...members } } as const;
-  return { question, revision, plans: ['i'], items, groups: [], isWhole: true, invoked: 5, returned: 6, ...rest };
+  const times = { order: 'instants', invoked: 5, returned: 6 } as const;
+  return { question, revision, plans: ['i'], items, groups: [], isWhole: true, ...times, ...rest };
 }
 
 test('Rule index-changes-no-answer: only a query without a sort may have its keys in any order', () => {
@@ -54,6 +55,20 @@ test('Rule only-whole-indexes: a key may be missing only behind the pages that c
   checkAgainstModel(answer('b a', 25, { sort: ['total'] }, { isWhole: false }), VALUES);
   const gap = answer('b c', 25, { sort: ['total'] }, { isWhole: false });
   assert.throws(() => checkAgainstModel(gap, VALUES), /expected a as item 1/);
+});
+
+test('Rule one-order-of-times: an answer follows one order, and that which is due', () => {
+  const values = new RowHistory();
+  const times = { a: '2027-01-09T18:00:00+09:00', b: '2027-01-09T10:00:00Z', c: '2027-01-09T10:00:00.5Z' };
+  for (const [key, at] of Object.entries(times))
+    values.add({ ...VALUES.newest(key, 25)!, payload: JSON.stringify({ at }) });
+  const check = (keys: string, order: Answer['order']): string =>
+    checkAgainstModel(answer(keys, 25, { filter: {}, sort: ['at'] }, { order }), values);
+  assert.deepEqual([check('a b c', 'either'), check('c b a', 'either')], ['instants', 'text']);
+  const violation = { rule: 'one-order-of-times' };
+  assert.throws(() => check('c a b', 'either'), violation);
+  assert.throws(() => check('c b a', 'instants'), violation);
+  assert.throws(() => check('a b c', 'text'), violation);
 });
 
 test('the revision of a query must lie between the writes and queries before and after it', () => {
