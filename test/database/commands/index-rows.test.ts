@@ -7,8 +7,8 @@ import { operandKey } from '../../../src/encoding/json/filter/order-key.js';
 
 const hex = (...parts: Uint8Array[]): string => Buffer.concat(parts).toString('hex');
 
-function rowsOf(fields: string[], text: string, key = 'k'): string[] {
-  const index = new Index({ name: 'i', id: 258, prefix: '', fields });
+function rowsOf(fields: string[], text: string, key = 'k', ordersTimes = false): string[] {
+  const index = new Index({ name: 'i', id: 258, prefix: '', fields, ...(ordersTimes && { ordersTimes }) });
   const value = Buffer.from(` ${text} `);
   const rows = new IndexRows().fill(index, Buffer.from(key), value, 1, value.length - 1);
   return Array.from({ length: rows.count }, (_, i) => hex(rows.bytes.subarray(rows.start(i), rows.end(i))));
@@ -60,4 +60,26 @@ test('a key is covered by the indexes of all its prefixes, in the order of their
   );
   const idsOf = (key: string): number[] => set.covering(Buffer.from(key)).map(({ id }) => id);
   assert.deepEqual([idsOf('abc'), idsOf('a'), idsOf('c')], [[1, 2, 3, 5], [2, 3], [2]]);
+});
+
+test('the rows of times have the stored format, and a text index keeps the text', () => {
+  const stringKey = (text: string): string => `40${hex(Buffer.from(text, 'latin1').map((byte) => byte + 1))}00`;
+  const rowsOfTime = (time: string, ordersTimes = true) =>
+    rowsOf(['n', 'at'], JSON.stringify({ at: time }), 'k', ordersTimes);
+  const fields = `10${stringKey('2027-01-08T23:00:00.120Z\xf845')}6b`;
+  assert.deepEqual(rowsOfTime('2027-01-08T23:00:00.1204500Z'), [`0000010201${fields}`]);
+  assert.deepEqual(rowsOfTime('2027-01-09 08:00:00.12045+09:00'), [
+    `0000010202${fields}`,
+    `000001020305a027bc${fields}`,
+  ]);
+  assert.deepEqual(rowsOfTime('2027-01-09T08:00:00+09:00', false), [
+    `000001020110${stringKey('2027-01-09T08:00:00+09:00')}6b`,
+  ]);
+});
+
+test('a numeral selects an element, except in a text index', () => {
+  const value = '{"l":[{"a":1}]}';
+  assert.deepEqual(rowsOf(['l.0.a'], value, 'k', true), [regular(ONE)]);
+  assert.deepEqual(rowsOf(['l.0.a'], value), [IRREGULAR]);
+  assert.deepEqual(rowsOf(['l.0.a[]'], value), [regular(null)]);
 });
