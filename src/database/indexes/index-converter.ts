@@ -15,6 +15,8 @@ export interface IndexConverterOptions extends Pick<ClusterContext, 'host' | 'cl
 type WholeFrom = (ids: readonly number[]) => Promise<ReadonlyMap<number, Revision>>;
 
 const INTERVAL_MS = 1_000;
+/** The interval after a step that adds further successors. Otherwise a new index each second would prevent the switch. */
+const SHORT_INTERVAL_MS = 50;
 
 /**
  * Takes the steps of a conversion while this node leads the meta group. All progress is in the schema set, so any later
@@ -33,10 +35,10 @@ export class IndexConverter {
   }
 
   /** Call this at the start, and whenever the schema set changes. */
-  wake(): void {
+  wake(afterMs = INTERVAL_MS): void {
     const { clock, setting } = this.#options;
     if (this.#timer !== null || this.#isClosed || !hasConversionLeft(setting.current)) return;
-    this.#timer = clock.setTimer(INTERVAL_MS, () => void this.#run());
+    this.#timer = clock.setTimer(afterMs, () => void this.#run());
   }
 
   close(): void {
@@ -47,25 +49,28 @@ export class IndexConverter {
   /** A step fails if the leader changes or the disk is full. The next interval repeats it. */
   async #run(): Promise<void> {
     const { host, features, logger } = this.#options;
+    let intervalMs = INTERVAL_MS;
     try {
-      if (host.meta.isServing && features.has('ordered-times')) await this.#step();
+      if (host.meta.isServing && features.has('ordered-times')) intervalMs = await this.#step();
     } catch (error) {
       if (error instanceof AssertionFailure) throw error;
       logger.debug({ error: (error as Error).message }, 'cannot continue the conversion of the indexes; trying again');
     }
     this.#timer = null;
-    this.wake();
+    this.wake(intervalMs);
   }
 
-  async #step(): Promise<void> {
+  /** Resolves with the interval until the next step. */
+  async #step(): Promise<number> {
     const { setting, host, logger, historyWindowMs } = this.#options;
     const before = setting.current;
     const successors = before?.switched ? [] : (before?.indexes ?? []).filter((each) => !isTextIndex(each));
     const wholeFrom = await this.#wholeFrom(successors.map(({ id }) => id));
     const next = (set: SchemaSet | null): SchemaSet | null => converted(set, wholeFrom, host.now(), historyWindowMs);
-    if (this.#isClosed || next(setting.current) === null) return;
+    if (this.#isClosed || next(setting.current) === null) return INTERVAL_MS;
     const after = await setting.copy(next);
     if (after?.switched && !before?.switched)
       logger.info({}, 'the indexes are converted, and queries order times by their instants');
+    return successors.length > 0 && !after?.switched ? SHORT_INTERVAL_MS : INTERVAL_MS;
   }
 }

@@ -163,6 +163,18 @@ test('indexes that are created or deleted during a conversion end in the new for
   );
 });
 
+test('a conversion reaches its switch while an index is replaced several times a second', async () => {
+  const world = await textWorld();
+  const { indexes } = world.nodes[0]!;
+  await upgrade(world);
+  for (let round = 0; indexes.ordersTimesFrom === Infinity; round++) {
+    assert.ok(round < 20, 'expected a switch');
+    await world.run(indexes.remove('new'));
+    await world.run(indexes.create('new', { prefix: 'a', fields: ['at'] }));
+    await world.scheduler.runFor(300);
+  }
+});
+
 test('an entry with the most index rows fits during a conversion, also if its times have an offset', async () => {
   const sizes = { maxEntryBytes: 8 << 20, logSegmentSizeBytes: 32 << 20, memtableSizeBytes: 64 << 20 };
   const world = await textWorld(1, { ...sizes, tuning: { ringBytes: 32 << 20 } });
