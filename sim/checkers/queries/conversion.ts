@@ -1,3 +1,4 @@
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { IndexDefinition } from '../../../src/database/commands/index-rows.js';
 import { InvariantViolation } from '../invariant-violation.js';
 import type { StoredSet } from './index-rows.js';
@@ -20,7 +21,7 @@ export function checkConversion(
     const before = sets[i - 1];
     const isSwitch = set.switched !== undefined && before?.switched === undefined;
     if (isSwitch) switchedAt = set.revision;
-    const isRemovalDue = (set.revision - switchedAt) / 1000 >= historyWindowMs - APPEND_MS;
+    const isRemovalDue = (set.revision - switchedAt) / REVISIONS_PER_MS >= historyWindowMs - APPEND_MS;
     const problem =
       (isSwitch ? switchProblem(set, readyAt) : null) ?? (isRemovalDue ? null : removalProblem(before, set));
     if (problem !== null) throw new InvariantViolation(RULE, `the schema set ${set.epoch} @${set.revision} ${problem}`);
