@@ -42,7 +42,7 @@ const TIMES = [
 /** These are no times, so they are compared with the stored text. */
 const WITHOUT_ZONE = ['2027-01-09', '2027-01-10', '2027-01-09T10:00:00', '2027-01-09T10:00:00.3', '2027-01-09 10:30'];
 /** A text index on the elements of this path lacks some of them (src/database/index-catalog/conversion.ts). */
-export const NUMERAL_BEFORE_ARRAY = 'items.0.sizes';
+const NUMERAL_BEFORE_ARRAY = 'items.0.sizes';
 
 /** What filters compare each path with. */
 const OPERANDS: Readonly<Record<string, readonly FilterOperand[]>> = {

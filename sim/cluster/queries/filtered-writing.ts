@@ -43,7 +43,7 @@ export async function writeByAnyFilter(
   const isRepeated = prng.chance(REPEATED_SHARE);
   const hasRunId = isRepeated && prng.chance(RUN_ID_SHARE);
   const patch = hasRunId ? JSON_PATCH : prng.chance(0.2) ? null : anyMergePatch(prng);
-  const query = { ...selection, limit, ...(index && world.mayDemandIndex(selection) && { index: true }) };
+  const query = { ...selection, limit, ...(index && { index: true }) };
   const writer = new FilteredWriter(world, prng, query, patch);
   await writer.run(isRepeated);
   if (hasRunId) await writer.run(isRepeated);

@@ -129,7 +129,6 @@ export class QueryWorkload {
     const index = name === undefined ? prng.pick([undefined, false]) : prng.pick([name, true, undefined]);
     const otherBranches = definition === null ? 0 : prng.pick([0, 0, 0, 1, 2]);
     const others = Array.from({ length: otherBranches }, () => prng.pick(indexes)[1]);
-    const question = anyQuestion(prng, definition, others);
-    return this.#world.mayDemandIndex(question.request) ? withMembers(question, { index }) : question;
+    return withMembers(anyQuestion(prng, definition, others), { index });
   }
 }

@@ -4,14 +4,12 @@ import type { Service } from '../../../src/database/service/service.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import type { Answer } from '../../checkers/queries/answers.js';
-import type { SelectionJson } from '../../checkers/queries/request-json.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import type { Running } from '../host.js';
 import type { Reached } from '../reached.js';
 import { arriving } from '../sim-client.js';
 import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
 import { schemaSetOf, stageOf } from './conversion-stages.js';
-import { NUMERAL_BEFORE_ARRAY } from './documents.js';
 
 const TIMEOUT_MS = 2_500;
 /** No fault explains these answers to a valid request. */
@@ -55,11 +53,6 @@ export class QueryWorld {
       if (revision >= from) return 'instants';
       return stageOf(node) === 'old version' ? 'text' : 'either';
     };
-  }
-
-  /** A request that demands an index gets even a text index that lacks elements, and may then miss keys. */
-  mayDemandIndex({ filter = {} }: SelectionJson): boolean {
-    return !this.mayOrderText || !JSON.stringify(filter).includes(NUMERAL_BEFORE_ARRAY);
   }
 
   /** Resolves with null if the node is down or does not answer in time. */

@@ -83,12 +83,13 @@ export class Querying {
     const request = (question.kind === 'query' ? parseQuery : parseAggregate)(Buffer.from(text));
     for (let tries = 0; tries < TRIES_OF_PAGE; tries++) {
       const served = this.served.get(withoutPosition(question));
+      const { mayOrderText } = this.#world;
       const answer = await this.#world.ask(text, async (service, { node }): Promise<Page> => {
         const orderAt = this.#world.orderAt(node);
         const page = JSON.parse(Buffer.from(await service.query(request, {})).toString()) as Page;
         return { ...page, order: orderAt(page.revision) };
       });
-      if (answer !== null && !(answer instanceof CairnError)) return checked(question, answer);
+      if (answer !== null && !(answer instanceof CairnError)) return checked(question, answer, mayOrderText);
       this.refusal = answer;
       reached.count(`queries refused: ${answer?.code ?? 'no answer'}`);
       if (answer !== null && INDEX_ERRORS.has(answer.code)) {
@@ -138,11 +139,13 @@ function withoutPosition(question: Question): string {
   return JSON.stringify(withMembers(question, { at: undefined, cursor: undefined }));
 }
 
-function checked(question: Question, page: Page): Page {
+/** Until a conversion has ended, a scan stands in for a demanded index that cannot serve the request. */
+function checked(question: Question, page: Page, isConverting: boolean): Page {
   const { at = page.revision, index } = question.request;
   const { items = [], cursor, revision, plan } = page;
   const isDemanded = typeof index === 'string' ? plan.index === index : index === (plan.index !== null);
-  if (index !== undefined && !isDemanded) throw wrongPage(question, `was answered by ${plan.index ?? 'a scan'}`);
+  if (index !== undefined && !isDemanded && !(isConverting && plan.index === null))
+    throw wrongPage(question, `was answered by ${plan.index ?? 'a scan'}`);
   if (revision !== at) throw wrongPage(question, `was answered @${revision}`);
   if (question.kind === 'query' && items.length > (question.request.limit ?? Infinity)) {
     throw wrongPage(question, `has a page of ${items.length} items`);

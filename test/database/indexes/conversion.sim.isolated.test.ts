@@ -113,13 +113,14 @@ test('a bound with an offset and a container wait for the version, but not for t
   await upgrade(world);
   assert.deepEqual(await keys(world, offset), ['c', 'd']);
   assert.deepEqual(await keys(world, container), ['b']);
-  await assert.rejects(keys(world, { ...offset, index: 'at' }), { code: 'index_refused', message: /conver|not ready/ });
+  assert.deepEqual(await keys(world, { ...offset, index: 'at' }), ['c', 'd']);
 });
 
 test('a text index whose [] field has a numeral hides no key, and its successor has the elements', async () => {
   const world = await textWorld();
   const json = { prefix: '', filter: { 'items.0.tags': 'c' } };
   assert.deepEqual(await keys(world, json), ['c']);
+  assert.deepEqual(await keys(world, { ...json, index: 'tags' }), ['c']);
   await upgrade(world);
   await untilSwitch(world);
   assert.deepEqual(await keys(world, { ...json, index: 'tags' }), ['c']);

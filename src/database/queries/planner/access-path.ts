@@ -51,15 +51,12 @@ export function wantedOf(
   };
 }
 
-/**
- * The indexes that order values as the request does. A text index lacks the elements that a numeral in its `[]` field
- * selects, so only a request that demands an index gets that index.
- */
-export function indexesFor({ ordersTimes, index: demand }: AnyRequest, known: readonly Index[]): Index[] {
-  if (ordersTimes) return known.filter((index) => index.ordersTimes);
+/** Whether the index reads and orders values as the request does. */
+export function agreesWith(index: Index, { ordersTimes }: AnyRequest): boolean {
+  if (index.ordersTimes || ordersTimes) return index.ordersTimes === ordersTimes;
+  // A text index lacks the elements that a numeral in its `[]` field selects.
   const isNumeral = (step: PathStep): boolean => typeof step === 'string' && arrayIndex(step) !== null;
-  const isWhole = ({ paths, arrayField }: Index): boolean => paths[arrayField]?.steps.some(isNumeral) !== true;
-  return known.filter((index) => !index.ordersTimes && (demand !== null || isWhole(index)));
+  return index.paths[index.arrayField]?.steps.some(isNumeral) !== true;
 }
 
 /** The rows in [start, end). */

@@ -23,7 +23,7 @@ import {
   type PlanRead,
 } from '../plan.js';
 import { unlessDamaged } from '../../../replication/groups/damage-refusal.js';
-import { AccessPath, indexesFor, wantedOf, type Wanted } from './access-path.js';
+import { AccessPath, agreesWith, wantedOf, type Wanted } from './access-path.js';
 import type { PricedPlan, Union } from './costs.js';
 import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.js';
 import { irregularWarnings } from './irregular-values.js';
@@ -32,7 +32,7 @@ import { suggestIndex } from './suggestion.js';
 import { findUnions, type UnionSearch } from './unions.js';
 
 export interface IndexPlannerOptions extends IndexCandidatesOptions {
-  readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole' | 'list'>;
+  readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole' | 'list' | 'ordersTimesFrom'>;
   readonly engine: Pick<Engine, 'scan'>;
 }
 
@@ -91,7 +91,7 @@ export class IndexPlanner implements Planner {
   #fittingPaths(planning: Planning, choice: Choice | null): AccessPath[] {
     const wanted = wantedBy(planning);
     const chosen = new Set(choice === null ? [] : pathsOf(choice).map(({ index }) => index));
-    return indexesFor(planning.request, this.#options.indexes.known)
+    return this.#indexesFor(planning)
       .filter(({ prefix }) => startsWith(wanted.prefix, prefix))
       .map((index) => new AccessPath(index, wanted))
       .filter(({ misfit, index }) => misfit === null || chosen.has(index));
@@ -109,12 +109,25 @@ export class IndexPlanner implements Planner {
     // This node may not have heard of an index that the client has seen ready.
     const known = await this.#options.indexes.latest();
     choice = await this.#choose(planning);
-    if (choice.path !== null) return choice;
+    if (choice.path !== null || this.#awaitsConversion(planning)) return choice;
     throw demand === true ? noneFits(choice) : refusal(demand, known, choice, planning);
   }
 
+  /** Whether a demanded index is of no use until the switch. A scan then serves the request (rule switch-after-successors). */
+  #awaitsConversion({ request, revision }: Planning): boolean {
+    const { known, ordersTimesFrom } = this.#options.indexes;
+    const isDemanded = ({ name, prefix }: Index): boolean =>
+      (request.index === true || request.index === name) && startsWith(Buffer.from(request.prefix), prefix);
+    const isUseless = (index: Index): boolean => !index.ordersTimes && isDemanded(index) && !agreesWith(index, request);
+    return (revision < ordersTimesFrom || !request.ordersTimes) && known.some(isUseless);
+  }
+
+  #indexesFor({ request }: Planning): Index[] {
+    return this.#options.indexes.known.filter((index) => agreesWith(index, request));
+  }
+
   async #choose(planning: Planning): Promise<Choice> {
-    const known = indexesFor(planning.request, this.#options.indexes.known);
+    const known = this.#indexesFor(planning);
     const demand = planning.request.index;
     const rejected = new Map<Index, () => string>();
     const paths: AccessPath[] = [];
@@ -154,7 +167,7 @@ export class IndexPlanner implements Planner {
   async #findUnions(planning: Planning, onlyName: string | null): Promise<UnionSearch> {
     const prefix = Buffer.from(planning.request.prefix);
     const ready: Index[] = [];
-    for (const index of indexesFor(planning.request, this.#options.indexes.known)) {
+    for (const index of this.#indexesFor(planning)) {
       const isAllowed = onlyName === null || onlyName === index.name;
       if (isAllowed && startsWith(prefix, index.prefix) && (await this.#isReady(index, planning))) ready.push(index);
     }

@@ -7,7 +7,7 @@ import { conjuncts } from '../../../encoding/json/filter/filter.js';
 import type { QueryRequest } from '../../../encoding/json/query/request.js';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
 import { rowsProve } from '../index-reads/row-proof.js';
-import { indexesFor, joined } from './access-path.js';
+import { agreesWith, joined } from './access-path.js';
 import { restrictionsOf, type Restriction } from './allowed-keys.js';
 
 export interface PointPlan {
@@ -27,11 +27,12 @@ export function pointPlanOf(request: QueryRequest, range: KeyRange, known: reado
   if (known.length === 0 || sort.length > 0 || cursor !== null || explain || demand === false) return null;
   if (range.startKey.length > MAX_INDEXED_KEY_BYTES) return null;
   const restrictions = restrictionsOf(filter, request.ordersTimes === true);
-  const usable = indexesFor(request, known).filter(
-    ({ name, prefix, paths }) =>
-      (typeof demand !== 'string' || demand === name) &&
-      startsWith(range.startKey, prefix) &&
-      restrictions.some(({ path }) => path.canonical === paths[0]!.canonical),
+  const usable = known.filter(
+    (index) =>
+      (typeof demand !== 'string' || demand === index.name) &&
+      startsWith(range.startKey, index.prefix) &&
+      restrictions.some(({ path }) => path.canonical === index.paths[0]!.canonical) &&
+      agreesWith(index, request),
   );
   if (usable.length !== 1) return null;
   const index = usable[0]!;
