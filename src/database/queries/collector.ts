@@ -148,7 +148,7 @@ export class PageCollector implements Collects {
       const { isDescending, isExact } = this.#order[i]!;
       const values = sortFields[i]!;
       const start = rank.fieldsLength;
-      const value = sortValueOf(values, isDescending);
+      const value = values.hasArray ? sortValueOf(values, isDescending) : values.count - 1;
       const end = (rank.fieldsLength = writeSortKey(values, value, rank.fields, start, ordersTimes));
       const mayBeCut = isExact === true && end - start > MIN_CUT_KEY_BYTES;
       // The length identifies a cut string without a search for its end.

@@ -7,7 +7,7 @@ import { operandText, type Operand } from './filter.js';
 import { NumberParts } from './number-parts.js';
 import type { PathValues } from './path-values.js';
 import { unescapeInto } from './strings.js';
-import { OrderedText, PLAIN_SPELLING } from './time.js';
+import { mayBeTime, OrderedText, PLAIN_SPELLING } from './time.js';
 import { compareValues, Rank, rankAt } from './values.js';
 
 /** How many bytes of a string, or digits of a number, a key holds. */
@@ -16,6 +16,8 @@ export const MAX_ORDERED_LENGTH = 256;
 export const MIN_CUT_KEY_BYTES = MAX_ORDERED_LENGTH / 2;
 /** The buffer space that writing one key may need. */
 export const MAX_ORDER_KEY_BYTES = MAX_ORDERED_LENGTH + 2;
+
+const BACKSLASH = 0x5c;
 
 const NULL = 0x10;
 const FALSE = 0x20;
@@ -60,9 +62,9 @@ export function writeOrderKey(
   const rank = rankAt(bytes, start);
   TIME.spelling = PLAIN_SPELLING;
   if (rank === Rank.string) {
-    if (ordersTimes && TIME.readTime(bytes, start, end)) return writeString(TIME.bytes, TIME.length, out, at);
-    const length = unescapeInto(bytes, start + 1, end - 1, CHARACTERS, MAX_ORDERED_LENGTH);
-    return writeString(CHARACTERS, Math.min(length, MAX_ORDERED_LENGTH), out, at);
+    if (ordersTimes && mayBeTime(bytes, start, end) && TIME.readTime(bytes, start, end))
+      return writeString(TIME.bytes, TIME.length, out, at);
+    return writeJsonString(bytes, start + 1, end - 1, out, at);
   }
   if (rank === Rank.number) return writeNumber(NUMBER.read(bytes, start, end), MAX_ORDERED_LENGTH, out, at);
   out[at] = rank === Rank.null ? NULL : rank === Rank.false ? FALSE : rank === Rank.true ? TRUE : CONTAINER;
@@ -166,6 +168,22 @@ function digitsStart(key: Uint8Array, at: number): number {
 function writeString(characters: Uint8Array, length: number, out: Uint8Array, at: number): number {
   out[at] = STRING;
   for (let i = 0; i < length; i++) out[at + 1 + i] = characters[i]! + 1;
+  out[at + 1 + length] = 0;
+  return at + length + 2;
+}
+
+/** Most strings have no escape, and are written in one pass. */
+function writeJsonString(bytes: Uint8Array, start: number, end: number, out: Uint8Array, at: number): number {
+  const length = Math.min(end - start, MAX_ORDERED_LENGTH);
+  for (let i = 0; i < length; i++) {
+    const byte = bytes[start + i]!;
+    if (byte === BACKSLASH) {
+      const unescaped = unescapeInto(bytes, start, end, CHARACTERS, MAX_ORDERED_LENGTH);
+      return writeString(CHARACTERS, Math.min(unescaped, MAX_ORDERED_LENGTH), out, at);
+    }
+    out[at + 1 + i] = byte + 1;
+  }
+  out[at] = STRING;
   out[at + 1 + length] = 0;
   return at + length + 2;
 }

@@ -119,29 +119,45 @@ export function compareOrdered(
   bStart: number,
   bEnd: number,
 ): number {
-  const hasTime = LEFT.readTime(a, aStart, aEnd) || RIGHT.readTime(b, bStart, bEnd);
-  if (!hasTime) return compareStrings(a, aStart, aEnd, b, bStart, bEnd);
-  return LEFT.read(a, aStart, aEnd).compare(RIGHT.read(b, bStart, bEnd));
+  if (beginsInOrder(a, aStart, aEnd) && beginsInOrder(b, bStart, bEnd)) {
+    const order = compareBeginnings(a, aStart + 1, b, bStart + 1, Math.min(aEnd - aStart, bEnd - bStart) - 2);
+    if (order !== 0) return order;
+  }
+  const order = LEFT.read(a, aStart, aEnd).compare(RIGHT.read(b, bStart, bEnd));
+  return order === 0 && LEFT.length > MAX_TIME_BYTES ? compareStrings(a, aStart, aEnd, b, bStart, bEnd) : order;
 }
 
 /** Negative if the JSON string comes before `time`, and 0 if it has the same instant. */
 export function compareToTime(bytes: Uint8Array, start: number, end: number, time: OrderedText): number {
-  // Most strings begin like their ordered text, and differ from the bound before the fraction. They need no parsing.
-  if (!mayBeTime(bytes, start, end) || (bytes[end - 2] === LETTER_Z && bytes[start + 11] === LETTER_T)) {
-    const length = Math.min(SECONDS_BYTES, end - start - 2);
-    let i = 0;
-    while (i < length && bytes[start + 1 + i] === time.bytes[i]) i++;
-    if (i < length && bytes[start + 1 + i] !== BACKSLASH) return bytes[start + 1 + i]! - time.bytes[i]!;
-  }
-  return LEFT.read(bytes, start, end).compare(time);
+  const order = beginsInOrder(bytes, start, end)
+    ? compareBeginnings(bytes, start + 1, time.bytes, 0, end - start - 2)
+    : 0;
+  return order !== 0 ? order : LEFT.read(bytes, start, end).compare(time);
 }
 
-/** Rules out most other strings by their length or their first byte. */
-function mayBeTime(bytes: Uint8Array, start: number, end: number): boolean {
+/** True if the string begins like its ordered text, up to the fraction. Most comparisons then need no parsing. */
+function beginsInOrder(bytes: Uint8Array, start: number, end: number): boolean {
+  return !mayBeTime(bytes, start, end) || (bytes[end - 2] === LETTER_Z && bytes[start + 11] === LETTER_T);
+}
+
+/** Returns 0 unless two texts differ before a fraction could begin, and before any escape. */
+function compareBeginnings(a: Uint8Array, aAt: number, b: Uint8Array, bAt: number, length: number): number {
+  for (let i = 0; i < length && i < SECONDS_BYTES; i++) {
+    const x = a[aAt + i]!;
+    const y = b[bAt + i]!;
+    if (x === BACKSLASH || y === BACKSLASH) return 0;
+    if (x !== y) return x - y;
+  }
+  return 0;
+}
+
+/** Rules out most other JSON strings by their length or their first bytes, for less than a call of `readTime` costs. */
+export function mayBeTime(bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start < MIN_TIME_BYTES + 2) return false;
   const first = bytes[start + 1]!;
   if (!isDigit(first)) return first === BACKSLASH;
-  return bytes[start + 5] === MINUS || hasEscapes(bytes, start + 2, start + 6);
+  if (bytes[start + 5] === MINUS || bytes[start + 5] === BACKSLASH) return true;
+  return bytes[start + 2] === BACKSLASH || bytes[start + 3] === BACKSLASH || bytes[start + 4] === BACKSLASH;
 }
 
 /** RFC 3339 allows the leap second 60. */

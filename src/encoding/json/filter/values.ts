@@ -3,13 +3,14 @@
 import { parseJsonString } from '../../../base/chosen-names.js';
 import { NumberParts } from './number-parts.js';
 import { compareStrings, hasEscapes } from './strings.js';
-import { compareOrdered } from './time.js';
+import { compareOrdered, mayBeTime } from './time.js';
 
 export type Kind = 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object';
 
 /** The order of `sort` among values of different types. Arrays and objects are containers. */
 export const Rank = { null: 0, false: 1, true: 2, number: 3, string: 4, container: 5 } as const;
 
+const QUOTE = 0x22;
 const OPEN_BRACE = 0x7b;
 const KINDS: readonly Kind[] = ['null', 'boolean', 'boolean', 'number', 'string', 'array'];
 /** By the first byte of a value. */
@@ -56,8 +57,9 @@ export function compareValues(
   bStart: number,
   bEnd: number,
 ): number {
-  const areStrings = rankAt(a, aStart) === Rank.string && rankAt(b, bStart) === Rank.string;
-  if (areStrings) return compareOrdered(a, aStart, aEnd, b, bStart, bEnd);
+  const areStrings = a[aStart] === QUOTE && b[bStart] === QUOTE;
+  if (areStrings && (mayBeTime(a, aStart, aEnd) || mayBeTime(b, bStart, bEnd)))
+    return compareOrdered(a, aStart, aEnd, b, bStart, bEnd);
   return compareAsText(a, aStart, aEnd, b, bStart, bEnd);
 }
 
