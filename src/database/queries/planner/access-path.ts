@@ -308,9 +308,10 @@ function filteredPrefix(
   return header[INDEX_HEADER_BYTES - 1] === DISPLACED_ROW ? (firstField ?? header) : (allFields ?? firstField);
 }
 
+/** Has no `indexPrefix`, which would keep its several seeks from the row cache. */
 function spelledRange({ spelledStart: head, paths }: Index): RowRange {
   const constants = paths.map(() => null);
-  return { start: head, end: behind(head), head, fixed: 0, indexPrefix: head, constants, isSpelled: true };
+  return { start: head, end: behind(head), head, fixed: 0, indexPrefix: undefined, constants, isSpelled: true };
 }
 
 function irregularRange({ irregularStart: head }: Index, prefix: Uint8Array): RowRange {

@@ -9,7 +9,7 @@ import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
 import type { ScanRange } from '../range-cursors.js';
-import { compareBounds, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.js';
+import { compareBounds, NO_ROWS, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.js';
 import type { RowBatchList } from './row-batch-list.js';
 import type { RowCache } from './row-cache.js';
 
@@ -136,15 +136,26 @@ export class RowBatchCursor implements Cursor {
     const { startKey, endKey } = this.#options.range;
     // The key's own version is before the target if it is newer than `revision`.
     let bound = isForward || revision === LATEST ? key : immediateSuccessor(key!);
+    let gap: RowBatch | null = null;
     while (isForward ? compareBounds(bound, endKey) < 0 : compareBounds(startKey, bound) < 0) {
       if (this.#isDirect) return this.#mirror(this.#moveTables(key, revision, isForward));
       const batch = this.#find(bound, isForward) ?? this.#read(bound, isForward);
       if (batch === null) return false;
       const row = batch.countBefore(key, revision) - (isForward ? 0 : 1);
       if (row >= 0 && row < batch.count) return this.#enter(batch, row);
+      gap = batch.count === 0 && batch !== this.#lastRead ? this.#joined(gap, batch, isForward) : null;
       bound = isForward ? batch.high : batch.low;
     }
     return this.#leave();
+  }
+
+  /** Each scan of an empty range leaves an empty batch. Neighbours are joined, or a wide scan would visit them all. */
+  #joined(gap: RowBatch | null, next: RowBatch, isForward: boolean): RowBatch {
+    if (gap === null) return next;
+    const [startKey, endKey] = isForward ? [gap.low, next.high] : [next.low, gap.high];
+    const batch = new RowBatch({ startKey, endKey, isForward }, NO_ROWS);
+    this.#options.cache.add(this.#options.list, batch);
+    return batch;
   }
 
   /** A batch that has the keys from `bound` on, or those just before `bound`. */

@@ -134,3 +134,43 @@ for (const [rows, recordBytes, mostCopied] of [
     }
   });
 }
+
+test('a scan joins the empty batches that it passes, and still finds the row behind them', () => {
+  const space = SPACES[0]!;
+  const rows = [0, 200].map((byte) => ({
+    key: makeRowKey(space, Uint8Array.of(byte)),
+    revision: 1,
+    record: new Uint8Array(4),
+  }));
+  const table = readTable(buildTable(rows, { compress: false }).bytes);
+  for (const isForward of [true, false]) {
+    let cachedBytes = 0;
+    const [cache, list] = [
+      new RowCache(
+        () => 1e6,
+        (bytes) => (cachedBytes += bytes),
+      ),
+      new RowBatchList(),
+    ];
+    const firstByteIn = (from: number, to: number): number | null => {
+      const [startKey, endKey] = [Uint8Array.of(from), Uint8Array.of(to)];
+      const range = { startKey, endKey, spaces: [space], at: LATEST };
+      const openTables = () => new UserKeyMerge([new LevelCursor([table])], [space], startKey, endKey);
+      const cursor = new RowBatchCursor({
+        range,
+        cache,
+        list,
+        openTables,
+        readOnThread: null,
+        isBlockCacheFull: false,
+      });
+      assert.ok(isForward ? cursor.seekToFirst() : cursor.seekToLast());
+      return cursor.valid ? cursor.key[cursor.keyStart]! : null;
+    };
+    for (let from = 1; from < 199; from += 2) assert.equal(firstByteIn(from, from + 2), null);
+    const before = cachedBytes;
+    for (let i = 0; i < 2; i++)
+      assert.equal(isForward ? firstByteIn(1, 255) : firstByteIn(0, 199), isForward ? 200 : 0);
+    assert.ok(cachedBytes < before / 20, `${cachedBytes} of ${before} bytes`);
+  }
+});
