@@ -53,6 +53,7 @@ test('get loads the client, and nothing of the server', (t) => {
     'encoding/codec',
     'encoding/import',
     'encoding/json',
+    'encoding/text',
     'platform',
     'ports',
     'server/config',

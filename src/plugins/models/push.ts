@@ -1,7 +1,6 @@
 // Checks a file and the paths of its inputs before the file is stored, so that a version that
 // becomes current also loads.
 
-import { errorOrThrow } from '../../base/errors.js';
 import { parsePath } from '../../encoding/json/filter/path.js';
 import { spellingRemedyOf } from '../../encoding/text/path-spelling.js';
 import { pointerTo } from '../../encoding/json/pointer.js';
@@ -109,7 +108,7 @@ function pathsOf(list: string): string[] {
   try {
     for (const path of paths) parsePath(path, '');
   } catch (error) {
-    throw badRequest(`input: ${errorOrThrow(error).message}`);
+    throw badRequest(`input: ${(error as Error).message}`);
   }
   return paths;
 }

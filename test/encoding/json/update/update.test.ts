@@ -95,7 +95,7 @@ test('a malformed update is refused with the name of its mistake', () => {
     ['{"$push":{"l":{"$slice":1}}}', /\$slice needs \$each/],
     ['{"$push":{"l":{"$each":[],"$sort":1}}}', /found "\$sort"/],
     ['{"$addToSet":{"l":{"$each":[],"$slice":1}}}', /expected only \$each/],
-    ['{"$max":{"at":"2027-01-01T00:00:00+02:00"}}', /UTC/],
+    ['{"$max":{"at":"2027-01-01T00:00:00+0200"}}', /RFC 3339/],
     ['{"$pull":{"l":{"$type":"string"}}}', /found \$type/],
     [`{"$set":{"${'a.'.repeat(127)}a":[]}}`, /more than 128 levels/],
     [JSON.stringify({ $set: many }), /at most 1000 paths/],
