@@ -2,9 +2,8 @@ import { invalidRequest, type CairnError } from '../../base/errors.js';
 import { compareNumbers } from '../../encoding/json/decimal.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
-import { foreignTimeOf } from '../../encoding/json/filter/foreign-time.js';
+import { foreignTimeOf, timeOrderOf } from '../../encoding/json/filter/foreign-time.js';
 import { compareStrings } from '../../encoding/json/filter/strings.js';
-import { compareToTime, OrderedText } from '../../encoding/json/filter/time.js';
 import { findValue } from '../../encoding/json/find.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
@@ -62,12 +61,10 @@ function valueHolds(found: TextValue, operator: CompareOperator, wanted: TextVal
   const [a, i, b, j] = [found.text, found.value, wanted.text, wanted.value];
   if (a.isNumber(i) && b.isNumber(j)) return isOrdered(compareNumbers(a.source(i), b.source(j)), operator);
   if (!a.isString(i) || !b.isString(j)) return false;
-  const time = OrderedText.ofTime(b.string(j));
   const [start, end] = [a.start(i), a.end(i)];
   const order =
-    time === null
-      ? compareStrings(a.bytes, start, end, b.bytes, b.start(j), b.end(j))
-      : compareToTime(a.bytes, start, end, time);
+    timeOrderOf(b.string(j))?.(a.bytes, start, end) ??
+    compareStrings(a.bytes, start, end, b.bytes, b.start(j), b.end(j));
   return isOrdered(order, operator);
 }
 

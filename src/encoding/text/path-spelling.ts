@@ -23,15 +23,16 @@ export function spellingRemedyOf(text: string): string | null {
   // The brackets of a JSONPath have been parsed, so only its bare names remain to be checked.
   const names = text.startsWith('$') ? text.slice(1).replaceAll(QUOTED_STEP, '').replaceAll(POSITION, '') : text;
   if (DIRECTION.test(names)) {
-    return 'Write the plain path: only a sort has a direction, as in "-total", and "fields" cannot exclude a member';
+    return 'A sort descends with a leading "-", as in "-total". An index needs no direction, and "fields" cannot exclude a member';
   }
   if (names.replaceAll(PARENTHESES, '').includes(','))
     return 'Pass each path separately instead of joining them with commas';
-  const plain = names.replaceAll(WILDCARD, '').replaceAll(POSITION, '.$1');
+  const plain = names.replaceAll(WILDCARD, '').replaceAll(POSITION, '.$1').replaceAll('..', '.');
   if (OTHER_SELECTOR.test(plain)) return 'Select an element by its position from 0, as in "items.0.sku"';
   if (plain === names) return null;
   const right = JSON.stringify(plain.replace(/^\./, '').slice(0, MAX_SHOWN_CHARACTERS));
   if (names.search(WILDCARD) === -1) return `Write ${right}`;
-  const exceptions = 'Only a field of an index ends with "[]", and an update needs a position, as in "items.0.sku"';
+  const exceptions =
+    'For an index of the elements, add "[]" at the end. An update of one element needs its position, as in "items.0.sku"';
   return `Write ${right}, which selects all elements. ${exceptions}`;
 }

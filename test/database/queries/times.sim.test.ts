@@ -20,6 +20,8 @@ const ZONES = ['+00:00', '+09:00', '+09:00', '-03:30', '+23:59', '-23:59'];
 /** The ends of a year, of a leap February and of an ordinary day. */
 const CENTRES = ['2027-01-01T00:00:00Z', '2028-03-01T00:00:00Z', '2027-01-09T10:00:00Z'];
 const STEPS_NS = [1n, 1000n, 1_000_000n, 500_000_000n, 1_000_000_000n, 3_600_000_000_000n, 32_400_000_000_000n];
+/** Ends the bounds in UTC that are not in RFC 3339. */
+const FOREIGN_ZONE = /(?:\+00|\+0000|\[UTC\])$/;
 const HOLDS = {
   $gt: (order: number) => order > 0,
   $gte: (order: number) => order >= 0,
@@ -36,6 +38,7 @@ const byInstant = (a: string, b: string) => compare(Instant.from(a).epochNanosec
 
 function holds(event: Event, [path, operator, operand]: Condition): boolean {
   if (operator === '$eq') return event[path] === operand;
+  if (FOREIGN_ZONE.test(operand)) return HOLDS[operator](byInstant(event[path], operand));
   const hasZone = /(?:z|[-+]\d\d:\d\d)$/i.test(operand);
   return HOLDS[operator]((hasZone ? byInstant : compare)(event[path], operand));
 }
@@ -62,6 +65,11 @@ class Cases {
     return this.pick([text, text, text, text.replace('T', ' '), text.toLowerCase()]);
   }
 
+  foreignBound(): string {
+    const utc = Instant.from(this.time()).toString({}).slice(0, -1);
+    return this.pick([`${utc}+0000`, `${utc.replace('T', ' ')}+00`, `${utc}+00:00[UTC]`, `${utc.slice(0, 16)}Z`]);
+  }
+
   /** The beginning of a time, or a text that no time begins with. */
   localBound(): string {
     const start = this.time()
@@ -73,7 +81,11 @@ class Cases {
   conditions(events: readonly Event[]): Condition[] {
     const one = (path: 'at' | 'end'): Condition => {
       if (this.#random.below(8) === 0) return [path, '$eq', this.pick(events)[path]];
-      return [path, this.pick(['$gt', '$gte', '$lt', '$lte'] as const), this.pick([this.time(), this.localBound()])];
+      return [
+        path,
+        this.pick(['$gt', '$gte', '$lt', '$lte'] as const),
+        this.pick([this.time(), this.time(), this.localBound(), this.localBound(), this.foreignBound()]),
+      ];
     };
     return [one('at'), ...this.pick([[], [one('at')], [one('at')], [one('end')]])];
   }

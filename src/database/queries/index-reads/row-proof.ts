@@ -18,6 +18,7 @@ import {
   isCut,
   orderKeyEnd,
 } from '../../../encoding/json/filter/order-key.js';
+import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
 import type { AccessPath } from '../planner/access-path.js';
 import { RankView } from '../rank.js';
@@ -78,6 +79,8 @@ function isDecidedBy(fields: readonly Path[], condition: FilterNode): boolean {
     case '$gte':
     case '$lt':
     case '$lte':
+      // A foreign bound has one place among times, and another among other strings.
+      if (typeof condition.operand === 'string' && respelledInUtc(condition.operand) !== null) return false;
       return isAmong(fields, condition.path) && isExact(condition.operand);
     case '$eq':
     case '$in':

@@ -12,6 +12,7 @@ import {
   type FilterNode,
   type Operand,
 } from '../../../encoding/json/filter/filter.js';
+import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.js';
 import { isCut, NULL_KEY, NUMBER_KEYS, operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.js';
 import type { Path } from '../../../encoding/json/filter/path.js';
 import { PLAIN_SPELLING, SECONDS_BYTES } from '../../../encoding/json/filter/time.js';
@@ -83,6 +84,14 @@ function rangeOf(
   if (typeof operand !== 'string') return { keys, mayBeDisplaced: false };
   if (!ordersTimes || !dividesTimes(operand) || operandTime(operand) !== null) return { keys, mayBeDisplaced: true };
   const textBound = { text: operand, isLower: op === '$gt' || op === '$gte' };
+  const respelled = respelledInUtc(operand);
+  if (respelled !== null) {
+    // Times meet this bound at its instant, and other strings at its text.
+    const both = [keys, comparedKeys(op, respelled, true)].sort(
+      (a, b) => compareBytes(a.start, b.start) || compareBytes(b.end, a.end),
+    );
+    return { keys: both[0]!, mayBeDisplaced: true };
+  }
   if (!BEYOND_SECONDS.test(operand)) return { keys, mayBeDisplaced: true, textBound };
   const second = operandKey(operand.slice(0, SECONDS_BYTES), true).subarray(0, -1);
   return {

@@ -1,6 +1,7 @@
 // A parsed filter. It is plain data, so it can go to a worker, and the planner can inspect it.
 
 import { featureMissing, type Features } from '../../../base/versions.js';
+import { respelledInUtc } from './foreign-time.js';
 import type { Path } from './path.js';
 import { OrderedText } from './time.js';
 
@@ -75,11 +76,12 @@ export function operandTime(operand: Operand): OrderedText | null {
   return typeof operand === 'string' ? OrderedText.ofTime(operand) : null;
 }
 
-/** The bounds of ranges that are times. */
+/** The bounds of ranges that are compared with times by their instants. */
 export function timeBoundsOf(filter: FilterNode): OrderedText[] {
-  return conditionsOf(filter).flatMap(
-    (each) => ('operand' in each && each.op !== '$eq' && operandTime(each.operand)) || [],
-  );
+  return conditionsOf(filter).flatMap((each) => {
+    if (!('operand' in each) || each.op === '$eq' || typeof each.operand !== 'string') return [];
+    return OrderedText.ofTime(respelledInUtc(each.operand) ?? each.operand) ?? [];
+  });
 }
 
 export function operandText(operand: Operand): string {

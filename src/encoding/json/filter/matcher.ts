@@ -6,12 +6,12 @@ import {
   isContainer,
   operandsOf,
   operandText,
-  operandTime,
   type Comparison,
   type Condition,
   type FilterNode,
   type Operand,
 } from './filter.js';
+import { timeOrderOf } from './foreign-time.js';
 import { NumberParts } from './number-parts.js';
 import { PathReader } from './path-reader.js';
 import type { PathValues } from './path-values.js';
@@ -20,7 +20,6 @@ import { compileRegex } from './regex.js';
 import { cachedViewOf } from './skip.js';
 import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
-import { compareToTime } from './time.js';
 import { compareAsText, kindAt, Rank, rankAt } from './values.js';
 
 /** The limit for all patterns of a filter in one value. A value above 1 MiB gets this limit for each MiB. */
@@ -257,11 +256,11 @@ function comparison(op: Comparison, operand: Operand, ordersTimes: boolean): Spa
   const ifLess = op === '$lt' || op === '$lte';
   const ifGreater = op === '$gt' || op === '$gte';
   const ifEqual = op !== '$lt' && op !== '$gt';
-  const time = ordersTimes && op !== '$eq' ? operandTime(operand) : null;
-  if (time !== null) {
+  const timeOrder = ordersTimes && op !== '$eq' && typeof operand === 'string' ? timeOrderOf(operand) : null;
+  if (timeOrder !== null) {
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== rank) return false;
-      const order = compareToTime(bytes, start, end, time);
+      const order = timeOrder(bytes, start, end);
       return order < 0 ? ifLess : order > 0 ? ifGreater : ifEqual;
     };
   }

@@ -124,7 +124,7 @@ export class FilterParser {
       case '$eq':
         return { op: name, path, operand: this.#operand(value) };
       case '$ne':
-        return not({ op: '$eq', path, operand: this.#operand(value) });
+        return not({ op: '$eq', path, operand: this.#plainOperand(value, where) });
       case '$gt':
       case '$gte':
       case '$lt':
@@ -206,16 +206,19 @@ export class FilterParser {
     return text.isNull(value) ? null : { json: text.source(value) };
   }
 
-  /** Outside of `$eq` and `$ne`, an object must not have an operator or the empty name, which is what a shell leaves of one. */
+  /** Outside of `$eq`, an operand must not have a name that is an operator, or empty, which is what a shell leaves of one. */
   #plainOperand(value: number, where: string): Operand {
     const text = this.#text;
-    const names = text.isObject(value) ? Array.from(text.children(value), (name) => text.string(name)) : [];
-    const mistake = names.find((name) => name === '' || OPERATOR_NAMES.includes(name));
+    let mistake: string | undefined;
+    for (let inner = value; inner < text.next(value) && mistake === undefined; inner++) {
+      const names = text.isObject(inner) ? Array.from(text.children(inner), (name) => text.string(name)) : [];
+      mistake = names.find((name) => name === '' || OPERATOR_NAMES.includes(name));
+    }
     if (mistake === undefined) return this.#operand(value);
     const remedy =
       mistake === ''
         ? 'A shell removes an operator such as $gt in double quotes: put the filter in single quotes'
-        : `${mistake} must follow a path, beside no other names than operators`;
+        : `${mistake} must follow a path, as in {"address.zip":{"$gt":1}}`;
     throw this.#unexpected(value, where, 'a value to compare with', `. ${remedy}. To match this object, use $eq`);
   }
 

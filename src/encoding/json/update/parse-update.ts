@@ -146,7 +146,10 @@ function operatorOf(name: string): Operator {
   if (op !== undefined) return op;
   const found = JSON.stringify(shortened(name));
   if (!name.startsWith('$')) {
-    const advice = name === 'upsert' ? 'It is an option of the call, as in ?upsert=true' : 'Put it into $set';
+    const advice =
+      name === 'upsert'
+        ? 'It is an option of the call, as in ?upsert=true'
+        : 'The operator comes before the path, as in {"$set":{"a":1},"$inc":{"n":1}}';
     throw refusal('', `expected only operators, found the member ${found}. ${advice}`);
   }
   const remedy = REMEDIES.get(name) ?? 'Names are case-sensitive, and Cairn has no other operators';

@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compareSpecOf } from '../../../../src/database/commands/compare.js';
+import { compareSpecOf, holds } from '../../../../src/database/commands/compare.js';
 import { hashKey } from '../../../../src/database/commands/key.js';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
 import { Update } from '../../../../src/encoding/json/update/update.js';
 
-function comparisonProblem(operator: '<' | '=', bound: unknown) {
+function comparisonOf(operator: '<' | '=', bound: unknown) {
   const [key, value] = [hashKey(Buffer.from('k'), 1), Buffer.from(JSON.stringify(bound))];
-  const compare = { target: 'value', key, operator, value, path: '' } as const;
+  return { target: 'value', key, operator, value, path: '' } as const;
+}
+
+function comparisonProblem(operator: '<' | '=', bound: unknown) {
+  const compare = comparisonOf(operator, bound);
   return compareSpecOf(compare).validate(compare, { maxValueBytes: 1000, maxEntryBytes: 1000 });
 }
 
@@ -46,5 +51,25 @@ test('every call accepts times in RFC 3339, times in UTC, times without a zone a
     parseFilterText(JSON.stringify({ at: { $lt: bound } }));
     updateOf('$max', bound);
     assert.equal(comparisonProblem('<', bound), null);
+  }
+});
+
+test('a foreign bound in UTC is compared with a time by its instant, and with any other string as text', () => {
+  const ends = ['T10:00:00+0000', 'T10:00Z', 'T10:00:00+00:00[UTC]', 'T10:00:00,0Z', ' 10:00:00 UTC', ' 10:00:00+00'];
+  for (const bound of ends.map((end) => `2027-01-09${end}`)) {
+    const matcher = new Matcher(parseFilterText(JSON.stringify({ '': { $lt: bound } })));
+    for (const [stored, isEarlier] of [
+      ['2027-01-09T18:00:00+09:00', true],
+      ['2027-01-09T06:00:00-05:00', false],
+      ['2027-01-09 23:30:00+00:00', false],
+      ['2027-01-09T10:00:30Z', false],
+      [bound.replace('10:', '09:'), true],
+      [bound, false],
+    ] as const) {
+      const value = Buffer.from(JSON.stringify(stored));
+      assert.equal(matcher.matches(value, 0, value.length), isEarlier, `${stored} < ${bound}`);
+      const found = { value, contentType: '', revision: 1, expiresAt: 0, expiry: null };
+      assert.equal(holds(comparisonOf('<', bound), found), isEarlier, `${stored} < ${bound}`);
+    }
   }
 });

@@ -37,6 +37,8 @@ test('a wrong filter is refused with its place and a remedy', () => {
     ['{"a":{"":1}}', '/a', /single quotes/],
     ['{"a":{"b":1,"$gt":2}}', '/a', /\$gt must follow a path.*use \$eq/],
     ['{"a":{"$all":[1,{"$elemMatch":{}}]}}', '/a/$all/1', /\$elemMatch must follow a path/],
+    ['{"a":{"b":{"$gt":1}}}', '/a', /\$gt must follow a path/],
+    ['{"a":{"$ne":[{"b":{"$in":[1]}}]}}', '/a/$ne', /\$in must follow a path/],
     ['{"a":{"$lt":[1]}}', '/a/$lt', /a number or a string/],
     ['{"a":{"$in":1}}', '/a/$in', /an array/],
     ['{"a":{"$gt":null}}', '/a/$gt', /a number or a string/],

@@ -89,7 +89,7 @@ test('a malformed update is refused with the name of its mistake', () => {
     ['{"$set":{"a":1},"b":2}', /only operators, found the member "b"/],
     ['{"$set":{"a":1},"$inc":{"a.b":1}}', /already changes this path/],
     ['{"$set":{"l.0":1,"$.l[0]":2}}', /already changes this path/],
-    ['{"$set":{"l.$.a":1}}', /an update needs a position/],
+    ['{"$set":{"l.$.a":1}}', /update of one element needs its position/],
     ['{"$set":{"":1}}', /the path is empty/],
     ['{"$inc":{"n":"1"}}', /expected a number/],
     ['{"$push":{"l":{"$slice":1}}}', /\$slice needs \$each/],
