@@ -14,8 +14,8 @@ const POSITION = /(?<! )\[(\d+)\]/g;
 const WILDCARD = /(?:^|\.)(?:\*\*?|\$(?:\[[^.]*\])?)(?=\.|$)|(?<! )\[[*#]?\]/g;
 /** Matches `a.-`, `a.-1`, `a[-1]`, `a[0:2]`, `a[last]`, `a[?(...)]` and `a['b']`. Longer negative numbers are usually ids. */
 const OTHER_SELECTOR = /\.-\d{0,2}(?:\.|$)|(?<! )\[(?:(?:[-\d :*#]+|last)\]|[?'"])/;
-/** Matches `-a`, `a desc`, `a:-1` and `{a:1}`, but not `user:1`. */
-const DIRECTION = /^-|[: ](?:-1|asc|desc|ASC|DESC)$|^\{[^:]*:.*\}$/;
+/** Matches `-a`, `a desc`, `a:-1` and `{a:1}`, but neither `user:1` nor `-5`. */
+const DIRECTION = /^-(?!\d+(?:\.|$))|[: ](?:-1|asc|desc|ASC|DESC)$|^\{[^:]*:.*\}$/;
 
 /** Returns the remedy if a dotted path or a JSONPath breaks the rule. A JSON pointer is not checked. */
 export function spellingRemedyOf(text: string): string | null {

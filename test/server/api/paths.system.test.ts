@@ -41,7 +41,7 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ),
   ...['items.-1', '$.items.-1', 'items[-1]', 'items[0:2]'].map((path) => [path, 'position from 0'] as const),
   ...['a,b', 'First Name, Last Name', '$.a,$.b'].map((path) => [path, 'each path separately'] as const),
-  ...['total desc', 'total:-1', '{total:1}', '-total'].map((path) => [path, 'only a sort has a direction'] as const),
+  ...['total desc', 'total:-1', '{total:1}', '-total'].map((path) => [path, 'A sort descends with'] as const),
 ];
 
 /** The keys `a`, `b` and `c` have these numbers at the path. Every filter selects `b`. */

@@ -1,4 +1,4 @@
-// `cairn patch`, `cairn update` and `cairn del` with --filter: count the matching keys, ask for confirmation, and change them.
+// `cairn patch`, `cairn update` and `cairn del` with --filter: count the matching keys, ask, and change them.
 
 import { ClientError, FilteredWriteError } from '../../../client/errors.js';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.js';

@@ -9,7 +9,7 @@ import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
 import type { ScanRange } from '../range-cursors.js';
-import { compareBounds, NO_ROWS, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.js';
+import { compareBounds, NO_PACKED_ROWS, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.js';
 import type { RowBatchList } from './row-batch-list.js';
 import type { RowCache } from './row-cache.js';
 
@@ -153,7 +153,7 @@ export class RowBatchCursor implements Cursor {
   #joined(gap: RowBatch | null, next: RowBatch, isForward: boolean): RowBatch {
     if (gap === null) return next;
     const [startKey, endKey] = isForward ? [gap.low, next.high] : [next.low, gap.high];
-    const batch = new RowBatch({ startKey, endKey, isForward }, NO_ROWS);
+    const batch = new RowBatch({ startKey, endKey, isForward }, NO_PACKED_ROWS);
     this.#options.cache.add(this.#options.list, batch);
     return batch;
   }

@@ -36,7 +36,11 @@ export interface PackedRows {
   readonly isLast: boolean;
 }
 
-export const NO_ROWS: PackedRows = { buffer: new ArrayBuffer(Int32Array.BYTES_PER_ELEMENT), count: 0, isLast: true };
+export const NO_PACKED_ROWS: PackedRows = {
+  buffer: new ArrayBuffer(Int32Array.BYTES_PER_ELEMENT),
+  count: 0,
+  isLast: true,
+};
 
 /** A copy of one version of each key in [low, high), from the tables of some spaces. Includes tombstones. */
 export class RowBatch {

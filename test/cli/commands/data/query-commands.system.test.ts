@@ -77,18 +77,18 @@ test('a habit from another store that would give a wrong result is refused', asy
   await output('put', 'a:1', '{"loc":[1],"items":[{"count":1}]}');
   const cases: [string[], RegExp][] = [
     [['query', '{"id":3}'], /looks like a filter/],
-    [['query', 'o:', '--sort', '{total:-1}'], /plain path/],
-    [['index', 'create', 'odd', 'o:', '{total:1,id:1}'], /plain path/],
+    [['query', 'o:', '--sort', '{total:-1}'], /A sort descends with/],
+    [['index', 'create', 'odd', 'o:', '{total:1,id:1}'], /A sort descends with/],
     [['query', 'o:', '--fields', '{total:1}'], /expected paths such as/],
     [['del', '--prefix', 'o:', '--filter', '{}', '--yes'], /omit --filter/],
     [['query', 'o:', '--sort', 'kind,id'], /each path separately/],
-    [['query', 'o:', '--sort', 'id DESC'], /only a sort has a direction/],
+    [['query', 'o:', '--sort', 'id DESC'], /A sort descends with/],
     [['aggregate', 'o:', '--group-by', 'kind,id'], /each path separately/],
     [['aggregate', 'a:', '--sum', 'items[0].count'], /Write "items.0.count"/],
     [['aggregate', 'a:', '--sum', 'items[*].count'], /selects all elements/],
     [['index', 'create', 'odd', 'o:', 'loc[0]'], /Write "loc.0"/],
     [['index', 'create', 'odd', 'o:', 'items[*].sku'], /selects all elements/],
-    [['index', 'create', 'odd', 'o:', 'id:-1'], /only a sort has a direction/],
+    [['index', 'create', 'odd', 'o:', 'id:-1'], /A sort descends with/],
   ];
   for (const [words, error] of cases) {
     const { code, err } = await cairn(...words);

@@ -21,7 +21,19 @@ test('a refusal gives a valid spelling for a member that has the name', () => {
 });
 
 test('names that only resemble the spellings of other stores are accepted', () => {
-  for (const text of ['item.desc', 'Item Desc', 'weight[kg]', 'Note [1]', 'chats.-100123', 'a.-b', '{id}', 'a*b']) {
+  for (const text of [
+    'item.desc',
+    'Item Desc',
+    'weight[kg]',
+    'Note [1]',
+    'chats.-100123',
+    '-1',
+    '-12.n',
+
+    'a.-b',
+    '{id}',
+    'a*b',
+  ]) {
     assert.deepEqual(parsePath(text, '').steps, text.split('.'));
   }
 });
