@@ -546,6 +546,7 @@ async function live(
   if (isOneOut) reached.count('majorities that did without a node');
   await scheduler.run(endOutage(cluster), STUCK_MS);
   await converting?.finishUpgrade();
+  queries?.calmDown(HEAL_MS);
   await splitting?.finish();
   await converting?.finish();
   workload.stop();

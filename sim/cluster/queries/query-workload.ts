@@ -13,6 +13,7 @@ import { Querying, withMembers } from './querying.js';
 const WRITE_PAUSE_MS = 25;
 const QUESTION_PAUSE_MS = 50;
 const FILTERED_WRITE_PAUSE_MS = 400;
+const CALM_PAUSE_FACTOR = 5;
 const ASKERS = 3;
 /** The pause between two pages, during which an index may be removed. */
 const PAGE_PAUSE_MS = 150;
@@ -42,6 +43,7 @@ export class QueryWorkload {
   readonly #indexes: IndexChanges;
   readonly #querying: Querying;
   #isStopped = false;
+  #calmFromMs = Infinity;
   #running: Promise<unknown> = Promise.resolve();
 
   constructor(options: QueryWorldOptions) {
@@ -84,6 +86,14 @@ export class QueryWorkload {
     ]).catch((error: unknown) => this.#world.scheduler.fail(error));
   }
 
+  /**
+   * After this time, the operator changes no index, and the clients slow down. A conversion waits for each new index. And
+   * with a small window of appends, the index rows of the writes can outpace a learner, so that no move or split ends.
+   */
+  calmDown(afterMs: number): void {
+    this.#calmFromMs = this.#world.scheduler.nowMs + afterMs;
+  }
+
   /** Resolves when all calls have ended. */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -93,14 +103,20 @@ export class QueryWorkload {
   async #repeat(longestPauseMs: number, act: () => Promise<unknown>): Promise<void> {
     while (!this.#isStopped) {
       await act();
-      await this.#world.scheduler.sleep(this.#prng.unit() * longestPauseMs);
+      await this.#world.scheduler.sleep(this.#prng.unit() * longestPauseMs * (this.#isCalm ? CALM_PAUSE_FACTOR : 1));
     }
+  }
+
+  get #isCalm(): boolean {
+    return this.#world.scheduler.nowMs >= this.#calmFromMs;
   }
 
   async #changeIndexes(longestPauseMs: number): Promise<void> {
     for (const name of this.#querying.lastingIndexes)
       await this.#indexes.create(name, anyDefinitionWithTimes(this.#prng));
-    await this.#repeat(longestPauseMs, () => this.#indexes.changeAny());
+    await this.#repeat(longestPauseMs, async () => {
+      if (!this.#isCalm) await this.#indexes.changeAny();
+    });
   }
 
   async #writeByFilter(): Promise<void> {
