@@ -103,10 +103,11 @@ export class Querying {
     return null;
   }
 
-  #rememberServed(question: Question, { revision }: Page): void {
+  /** A scan that has stood in for the index does not show that the index fits the question. */
+  #rememberServed(question: Question, { revision, plan }: Page): void {
     const { index } = question.request;
     const key = withoutPosition(question);
-    if (typeof index !== 'string' || !this.lastingIndexes.has(index)) return;
+    if (typeof index !== 'string' || !this.lastingIndexes.has(index) || plan.index === null) return;
     if (this.served.has(key)) this.#world.reached.count('repeated queries that name a converted index');
     else this.served.set(key, { question, revision });
   }
