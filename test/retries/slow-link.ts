@@ -1,6 +1,7 @@
 // The links from clients and commands to a real node. They keep a writing request back and tell its sender that the
 // connection is lost, so the sender gives up on that attempt at once and no test waits for a timeout.
 import { once } from 'node:events';
+import http from 'node:http';
 import net from 'node:net';
 import type { TestContext } from 'node:test';
 import {
@@ -102,11 +103,12 @@ export class SlowBinaryLink {
 /** Loses the HTTP requests of this process that may write. Returns the list of these requests, which grows. */
 export function loseHttpWrites(t: TestContext): readonly string[] {
   const lost: string[] = [];
-  const { fetch } = globalThis;
-  t.mock.method(globalThis, 'fetch', (url: URL, init: RequestInit = {}) => {
-    if ((init.method ?? 'GET') === 'GET') return fetch(url, init);
-    lost.push(`${init.method} ${url.pathname}`);
-    return Promise.reject(new TypeError('fetch failed', { cause: new Error('other side closed') }));
+  const { request } = http;
+  t.mock.method(http, 'request', (url: URL, options: http.RequestOptions) => {
+    const sent = request(url, options);
+    if (sent.method === 'GET') return sent;
+    lost.push(`${sent.method} ${url.pathname}`);
+    return sent.destroy();
   });
   return lost;
 }

@@ -4,6 +4,7 @@ import { hostName, isLoopback } from '../../base/host-name.js';
 import { OLDEST_RELEASE, requireRelease } from '../../base/old-release.js';
 import { AuthError, ConflictError, MirrorError } from '../../client/errors.js';
 import { getCluster, type Call } from '../../client/management/calls.js';
+import { ClosedByServerError, type OutgoingRequest, type ReceivedResponse } from '../../platform/http/send-request.js';
 import { currentToken, fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
@@ -45,14 +46,18 @@ export class MissingS3CredentialsError extends UsageError {}
 export class MissingRouteError extends Error {}
 
 /** Sends a call. `init` replaces parts of the request. Rejects with the error text of the node. */
-export async function callHttp(node: NodePort, { path, ...call }: Call, init: RequestInit = {}): Promise<Response> {
+export async function callHttp(
+  node: NodePort,
+  { path, ...call }: Call,
+  init: OutgoingRequest = {},
+): Promise<ReceivedResponse> {
   const { address, port, timeoutMs, token, hint = '', hasPassword = false, mayOmitToken = false } = node;
   const url = nodeUrl(node, path);
   const isOpen = isReadable(address, url);
   if (isOpen && (hasPassword || (token !== undefined && !mayOmitToken))) throw needsTls(address);
-  const headers = new Headers(init.headers);
-  if (call.body !== undefined) headers.set('Content-Type', 'application/json');
-  if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${await currentToken(token)}`);
+  const headers = { ...init.headers };
+  if (call.body !== undefined) headers['Content-Type'] = 'application/json';
+  if (token !== undefined && !isOpen) headers['Authorization'] = `Bearer ${await currentToken(token)}`;
   const response = await fetchNode(
     url,
     { ...call, ...init, headers, signal: AbortSignal.timeout(timeoutMs) },
@@ -107,11 +112,13 @@ const REFUSED_CHANGES: ReadonlySet<string> = new Set([
 const MIRROR_CODES: ReadonlySet<string> = new Set(['not_mirrored', 'read_only', 'mirror_refused']);
 
 /** The error of an answer, with the text of the node. */
-export async function errorOf(response: Response): Promise<Error> {
-  const answer = (await response.json().catch(() => ({}))) as Problem;
-  const { violations = [], detail = `the node answers ${response.status}` } = answer;
+export async function errorOf(response: ReceivedResponse): Promise<Error> {
+  return errorOfProblem(response.status, (await response.json().catch(() => ({}))) as Problem);
+}
+
+export function errorOfProblem(status: number, answer: Problem): Error {
+  const { violations = [], detail = `the node answers ${status}` } = answer;
   const text = violations.length < 2 ? detail : [detail, ...violationLines(violations)].join('\n');
-  const { status } = response;
   const { code = '' } = answer;
   if (status === 401 || status === 403) return new AuthError(code, text, 'refused');
   if (code === 'route_not_found')
@@ -137,17 +144,13 @@ const WRONG_CA =
 
 /** Why a request got no answer, in words. */
 export function reasonOf(error: unknown, port: string, timeoutMs: number): string {
-  // `fetch` puts the reason into `cause`. `node:https` does so only for a timeout.
-  const { cause } = error as Error;
-  const reason = (cause instanceof Error ? cause : error) as NodeJS.ErrnoException;
+  const reason = error as NodeJS.ErrnoException;
   if (reason.name === 'TimeoutError') return `no answer within ${timeoutMs} ms`;
   const code = typeof reason.code === 'string' ? reason.code : '';
   const text = errorMessage(reason);
   if (code === 'ECONNREFUSED') return 'nothing is listening there';
-  // The `fetch` of Node.js 24 gives an error of its parser no code.
-  if (code.startsWith('HPE_') || reason.name === 'HTTPParserError')
-    return `this address does not speak HTTP; check that it is ${port}`;
-  if (code === 'UND_ERR_SOCKET') return `${text}; nodes with TLS need --tls-ca`;
+  if (code.startsWith('HPE_')) return `this address does not speak HTTP; check that it is ${port}`;
+  if (error instanceof ClosedByServerError && error.mayNeedTls) return `${text}; nodes with TLS need --tls-ca`;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;
   return UNTRUSTED.has(code) ? `${text}; ${WRONG_CA}` : text;
 }

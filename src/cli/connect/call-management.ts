@@ -5,6 +5,7 @@ import { parseJsonText } from '../../base/parse-json.js';
 import { AuthError } from '../../client/errors.js';
 import { getCluster, getHistoryWindow, type Call } from '../../client/management/calls.js';
 import { UsageError } from '../exit-code.js';
+import type { OutgoingRequest } from '../../platform/http/send-request.js';
 import { callHttp, type NodePort } from './call-http.js';
 import {
   addOutputOption,
@@ -65,10 +66,14 @@ export interface Answer<Json> {
   readonly etag?: string | undefined;
 }
 
-export async function fetchAnswer<Json>(node: NodePort, call: Call<Json>, init?: RequestInit): Promise<Answer<Json>> {
+export async function fetchAnswer<Json>(
+  node: NodePort,
+  call: Call<Json>,
+  init?: OutgoingRequest,
+): Promise<Answer<Json>> {
   const response = await callHttp(node, call, init);
   const text = await response.text();
-  return { json: parseJsonText(text) as Json, text, etag: response.headers.get('ETag') ?? undefined };
+  return { json: parseJsonText(text) as Json, text, etag: response.headers.etag };
 }
 
 export async function callManagement<Json>(options: ManagementPort, call: Call<Json>): Promise<Json> {
@@ -80,7 +85,7 @@ export async function fetchClockSteps(options: ManagementPort): Promise<void> {
   useClockSteps((await callManagement(options, getHistoryWindow).catch(() => null))?.clockSteps ?? []);
 }
 
-export async function callHttpPort<Json>(options: HttpPort, call: Call<Json>, init?: RequestInit): Promise<Json> {
+export async function callHttpPort<Json>(options: HttpPort, call: Call<Json>, init?: OutgoingRequest): Promise<Json> {
   return (await fetchAnswer(httpPort(options), call, init)).json;
 }
 

@@ -90,7 +90,10 @@ async function findHttpPort(
   const areHttp = await Promise.all(
     endpoints.map((endpoint) =>
       fetchNode(nodeUrl({ address: endpoint, port: 'a client port', ...tls }, '/'), { signal }, tls).then(
-        () => true,
+        ({ body }) => {
+          body.destroy();
+          return true;
+        },
         () => false,
       ),
     ),

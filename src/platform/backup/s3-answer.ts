@@ -1,10 +1,11 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import { CairnError } from '../../base/errors.js';
 import { sseText, type SseSettings } from '../../base/s3-encryption.js';
 
 /** The HTTP response of a store. */
 export interface S3Answer {
   readonly status: number;
-  readonly headers: Headers;
+  readonly headers: IncomingHttpHeaders;
   readonly body: Uint8Array;
 }
 
@@ -108,7 +109,7 @@ export function encryptionAdvice(answer: S3Answer, settings: SseSettings): strin
 function problemOf(target: S3ErrorContext, answer: S3Answer, code: string, nowMs: number): string {
   const { bucket, region, quotesAnswers } = target;
   const rightRegion =
-    answer.headers.get('x-amz-bucket-region') ?? elementText(Buffer.from(answer.body).toString(), 'Region');
+    answer.headers['x-amz-bucket-region']?.toString() ?? elementText(Buffer.from(answer.body).toString(), 'Region');
   if (rightRegion !== null && rightRegion !== region) {
     const isShown = quotesAnswers || /^[a-z]{2,4}(?:-[a-z]{1,12}){1,2}-\d$/.test(rightRegion);
     return (
@@ -143,7 +144,7 @@ function problemOf(target: S3ErrorContext, answer: S3Answer, code: string, nowMs
 }
 
 function clockDifference({ headers }: S3Answer, nowMs: number): string {
-  const minutes = Math.round((nowMs - Date.parse(headers.get('date') ?? '')) / 60_000);
+  const minutes = Math.round((nowMs - Date.parse(headers.date ?? '')) / 60_000);
   if (Number.isNaN(minutes)) return 'it differs from that of the store';
   return `it is ${Math.abs(minutes)} minutes ${minutes < 0 ? 'behind' : 'ahead of'} that of the store`;
 }

@@ -4,6 +4,7 @@ import { CairnError } from '../../base/errors.js';
 import { backOffMs, sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
+import { sendRequest } from '../http/send-request.js';
 import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
 import { type S3Answer, isTransientAnswer, s3Error, type S3ErrorContext } from './s3-answer.js';
 import type { CredentialSource, S3Credentials } from './s3-credentials.js';
@@ -83,7 +84,7 @@ export class S3Client {
   async send({ body, ...rest }: S3Request): Promise<S3Answer> {
     const { clock, random, credentials, untrusted } = this.#options;
     const attempts = untrusted?.attempts ?? ATTEMPTS;
-    // Neither WebCrypto nor fetch takes shared memory.
+    // WebCrypto takes no shared memory.
     const request =
       body === undefined ? rest : { ...rest, body: body.buffer instanceof SharedArrayBuffer ? copyBytes(body) : body };
     for (let failures = 1; ; failures++) {
@@ -94,7 +95,7 @@ export class S3Client {
         return null;
       });
       if (answer !== null) {
-        this.hasSeenVersions ||= (answer.headers.get('x-amz-version-id') ?? 'null') !== 'null';
+        this.hasSeenVersions ||= (answer.headers['x-amz-version-id'] ?? 'null') !== 'null';
         if (failures < attempts && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
         if (failures === attempts || !isTransientAnswer(answer)) return answer;
       }
@@ -131,22 +132,18 @@ export class S3Client {
     try {
       const { method, body } = request;
       const { url, headers } = await this.#sign(request, credentials);
-      // By default fetch asks for gzip, and MinIO then compresses lists. Not signed, as proxies may
-      // change it.
+      // MinIO compresses lists if it may, and their length could not be checked. Not signed, as proxies may change it.
       headers.set('accept-encoding', 'identity');
       const { signal } = controller;
-      const response = await fetch(url, { method, headers, body: body ?? null, redirect: 'manual', signal });
-      const expectedBytes = Number(response.headers.get('content-length') ?? Number.NaN);
+      const response = await sendRequest(url, { method, headers: Object.fromEntries(headers), body, signal });
+      const expectedBytes = Number(response.headers['content-length'] ?? Number.NaN);
       timer.cancel();
       timer = limit(Math.min(expectedBytes || 0, maxAnswerBytes));
-      const received =
-        untrusted === undefined
-          ? new Uint8Array(await response.arrayBuffer())
-          : await readUpTo(response, maxAnswerBytes);
+      const received = await readUpTo(response.body, maxAnswerBytes);
       if (received.length !== expectedBytes && !Number.isNaN(expectedBytes)) {
-        const encoding = response.headers.get('content-encoding');
+        const encoding = response.headers['content-encoding'];
         const why =
-          encoding === null || untrusted !== undefined
+          encoding === undefined || untrusted !== undefined
             ? ''
             : `; its Content-Encoding is ${encoding}, and Cairn sets none`;
         throw new Error(`the S3 response has ${received.length} bytes instead of ${expectedBytes}${why}`);
@@ -192,15 +189,22 @@ export class S3Client {
   }
 }
 
-async function readUpTo({ body }: Response, maxBytes: number): Promise<Uint8Array> {
+async function readUpTo(body: AsyncIterable<Uint8Array>, maxBytes: number): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
+  for await (const chunk of body) {
     if ((bytes += chunk.length) > maxBytes)
       throw new Error(`the response has more than ${maxBytes} bytes, which is the limit for this S3 request`);
     chunks.push(chunk);
   }
-  return Buffer.concat(chunks);
+  // A short Buffer shares its memory with others, so it could not be transferred to a worker.
+  const whole = new Uint8Array(bytes);
+  let offset = 0;
+  for (const chunk of chunks) {
+    whole.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return whole;
 }
 
 function secretsOf({ accessKeyId, secretAccessKey, sessionToken = '' }: S3Credentials): string[] {
@@ -213,12 +217,9 @@ async function sha256(bytes: Uint8Array): Promise<Buffer> {
   return Buffer.from(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>));
 }
 
-/** `fetch` says only that it failed. Its cause says why. */
 function reasonOf(error: unknown): string {
-  const { message, cause } = error as Error;
-  if (!(cause instanceof Error)) return message;
-  const { code } = cause as NodeJS.ErrnoException;
-  const reason = errorMessage(cause);
+  const { code } = error as NodeJS.ErrnoException;
+  const reason = errorMessage(error);
   const isUntrusted = /UNABLE_TO_(VERIFY|GET_ISSUER)|SELF_SIGNED/.test(code ?? '');
   return isUntrusted ? `${reason}; set NODE_EXTRA_CA_CERTS to the file of the authority that has signed it` : reason;
 }

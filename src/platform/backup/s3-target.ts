@@ -53,7 +53,7 @@ export class S3Target implements BackupTarget {
       if (answer.status !== 200) throw this.#client.error(answer);
       const listing = parseListing(Buffer.from(answer.body).toString());
       if (listing === null) {
-        const type = answer.headers.get('content-type') ?? 'no type';
+        const type = answer.headers['content-type'] ?? 'no type';
         const text =
           `${this.address}: the server's response (${type}) is not an S3 object listing; ` + 'is the endpoint right?';
         throw new CairnError('unavailable', text);
@@ -93,7 +93,7 @@ export class S3Target implements BackupTarget {
     if (sse !== undefined) headers[SSE] = sse;
     if (sseKmsKeyId !== undefined) headers[`${SSE}-aws-kms-key-id`] = sseKmsKeyId;
     const answer = await this.#client.send({ method: 'PUT', key: this.#folder + name, headers, body });
-    if (sse === undefined || answer.status !== 200 || answer.headers.has(SSE)) return answer;
+    if (sse === undefined || answer.status !== 200 || SSE in answer.headers) return answer;
     const problem = 'the S3 store ignores the request for server-side encryption';
     throw new CairnError('unavailable', `${this.address}: ${problem}; use another store, or leave --s3-sse out`);
   }
@@ -117,7 +117,7 @@ export class S3Target implements BackupTarget {
     }
     if (answer.status !== 412) throw this.#writeError(answer);
     // The answer to an earlier attempt may have been lost, so the file may be ours.
-    return (await this.#get(name))?.headers.get(WRITER) === writer;
+    return (await this.#get(name))?.headers[WRITER] === writer;
   }
 
   async remove(name: string): Promise<void> {

@@ -5,12 +5,16 @@ import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { decodeAsciiFormat } from '../disk/user-text.js';
 import { errorMessage } from '../../base/error-message.js';
+import { hostName, isLoopback } from '../../base/host-name.js';
+import { sendRequest } from '../http/send-request.js';
 
 const POLL_INTERVAL_MS = 60_000;
 /** Anybody can send tokens with unknown keys. They make a node ask the issuer at most so often. */
 const COOLDOWN_MS = 10_000;
 const FETCH_MS = 10_000;
 const MAX_BYTES = 1 << 20;
+const MAX_REDIRECTS = 20;
+const REDIRECTS: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 const NO_USABLE_KEY =
   'the key set (JWKS) has no usable key; it needs keys for EdDSA, ES256 or RS256 (2,048 bits or more)';
 const ALL_REFUSED = '--jwt-keys has provided no keys, so the tokens of its issuer are refused until it does';
@@ -49,7 +53,7 @@ export class JwtKeys {
       await keys.#read();
       if (keys.#keys.length === 0) throw new Error(NO_USABLE_KEY);
     } catch (error) {
-      const text = `--jwt-keys ${source}: ${reasonOf(error)}`;
+      const text = `--jwt-keys ${source}: ${errorMessage(error)}`;
       if (!isUrl(source)) throw new CairnError('configuration', text, { cause: error });
       logger.error({ reason: text }, ALL_REFUSED);
     }
@@ -84,7 +88,7 @@ export class JwtKeys {
     try {
       if (await this.#read()) this.#logChange();
     } catch (error) {
-      const fields = { source: this.#source, reason: reasonOf(error) };
+      const fields = { source: this.#source, reason: errorMessage(error) };
       this.#logger.warn(fields, 'cannot read --jwt-keys; the previous keys stay in use');
     }
     this.#isReading = false;
@@ -112,11 +116,33 @@ export class JwtKeys {
   }
 }
 
-async function fetched(url: string): Promise<AsyncIterable<Uint8Array>> {
-  const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS) });
-  if (response.ok && response.body !== null) return response.body;
-  await response.body?.cancel();
-  throw new Error(`the server at --jwt-keys answered with status ${response.status}`);
+async function fetched(source: string): Promise<AsyncIterable<Uint8Array>> {
+  const signal = AbortSignal.timeout(FETCH_MS);
+  let url = new URL(source);
+  for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
+    // The log shows the URL, so the URL is no place for a secret.
+    if (url.username !== '' || url.password !== '') throw new Error('the URL must not contain a user or a password');
+    const { ok, status, headers, body } = await sendRequest(url, { signal });
+    if (ok) return body;
+    body.destroy();
+    if (!REDIRECTS.has(status) || headers.location === undefined)
+      throw new Error(`the server at --jwt-keys answered with status ${status}`);
+    url = redirectTarget(url, headers.location);
+  }
+  throw new Error(
+    `the server at --jwt-keys redirects more than ${MAX_REDIRECTS} times; pass the final URL of the key set`,
+  );
+}
+
+/** Whoever can change the keys in transit can sign tokens. So plain HTTP must begin and stay on this machine. */
+function redirectTarget(from: URL, location: string): URL {
+  const to = new URL(location, from);
+  const isLocal = from.protocol === 'http:' && to.protocol === 'http:' && isLoopback(hostName(to.host));
+  if (to.protocol === 'https:' || isLocal) return to;
+  throw new Error(
+    `the server redirects to ${to.protocol}//${to.host}${to.pathname}, where others could replace the keys in transit; ` +
+      'pass the final https:// URL of the key set',
+  );
 }
 
 async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<string> {
@@ -128,12 +154,6 @@ async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<
     chunks.push(chunk);
   }
   return decodeAsciiFormat(Buffer.concat(chunks), name);
-}
-
-/** `fetch` says only that it failed, and puts the reason into `cause`. */
-function reasonOf(error: unknown): string {
-  const { message, cause } = error as Error;
-  return cause instanceof Error ? `${message}: ${errorMessage(cause)}` : message;
 }
 
 function isUrl(source: string): boolean {

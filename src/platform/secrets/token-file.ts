@@ -35,7 +35,7 @@ function tokenIn(text: string, file: string, option: string, expected?: string):
   throw new Error(`${option} ${file}: ${noToken(token, expected)}`);
 }
 
-/** Checks the syntax early, because `fetch` would show a malformed token in its error message. */
+/** Checks the syntax early, so that the error names the token's source, and not a header of the request. */
 export function isToken(text: string): boolean {
   return /^[\x21-\x7e]+$/.test(text) && text.length <= MAX_TOKEN_BYTES;
 }

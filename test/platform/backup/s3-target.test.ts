@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import http from 'node:http';
+import https from 'node:https';
+import { test, type TestContext } from 'node:test';
 import { inspect } from 'node:util';
 import { S3Target, type S3TargetOptions } from '../../../src/platform/backup/s3-target.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
+import { serve } from '../http/test-server.js';
 import { PromptClock } from './prompt-clock.js';
 import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.js';
 
@@ -187,33 +190,37 @@ test('no error and no log shows credentials, even if the store sends them back',
     }
   }));
 
-test('a bucket of Amazon is named by the host, and by the path if it has dots; the addressing style says otherwise', async () => {
+/** Takes all HTTPS requests of this process to a local server. Returns their URLs, which grow. */
+async function divertHttps(t: TestContext, listener: http.RequestListener): Promise<readonly string[]> {
+  const local = await serve(t, listener);
   const asked: string[] = [];
-  const { fetch } = globalThis;
-  globalThis.fetch = async (url) => {
-    asked.push((url as URL).href);
-    return new Response('<Error><Code>NoSuchKey</Code></Error>', { status: 404 });
+  t.mock.method(https, 'request', (url: URL, { method, headers }: http.RequestOptions) => {
+    asked.push(url.href);
+    return http.request(local, { method, headers });
+  });
+  return asked;
+}
+
+test('a bucket of Amazon is named by the host, and by the path if it has dots; the addressing style says otherwise', async (t) => {
+  const asked = await divertHttps(t, (_, response) =>
+    response.writeHead(404).end('<Error><Code>NoSuchKey</Code></Error>'),
+  );
+  const common = {
+    credentials: always(CREDENTIALS),
+    clock: new PromptClock(),
+    random: new NodeRandom(),
+    prefix: 'p',
   };
-  try {
-    const common = {
-      credentials: always(CREDENTIALS),
-      clock: new PromptClock(),
-      random: new NodeRandom(),
-      prefix: 'p',
-    };
-    const places: readonly Partial<S3TargetOptions>[] = [
-      { bucket: 'plain' },
-      { bucket: 'with.dots', region: 'eu-west-1' },
-      { bucket: 'plain', region: 'cn-north-1' },
-      { bucket: 'plain', endpoint: 'https://store.example/s3/' },
-      { bucket: 'minio', endpoint: 'https://minio.int.store.example' },
-      { bucket: 'plain', endpoint: 'https://store.example:9000/', addressing: 'virtual' },
-      { bucket: 'plain', addressing: 'path' },
-    ];
-    for (const options of places) await new S3Target({ bucket: '', ...common, ...options }).read('a');
-  } finally {
-    globalThis.fetch = fetch;
-  }
+  const places: readonly Partial<S3TargetOptions>[] = [
+    { bucket: 'plain' },
+    { bucket: 'with.dots', region: 'eu-west-1' },
+    { bucket: 'plain', region: 'cn-north-1' },
+    { bucket: 'plain', endpoint: 'https://store.example/s3/' },
+    { bucket: 'minio', endpoint: 'https://minio.int.store.example' },
+    { bucket: 'plain', endpoint: 'https://store.example:9000/', addressing: 'virtual' },
+    { bucket: 'plain', addressing: 'path' },
+  ];
+  for (const options of places) await new S3Target({ bucket: '', ...common, ...options }).read('a');
   assert.deepEqual(asked, [
     'https://plain.s3.us-east-1.amazonaws.com/p/a',
     'https://s3.eu-west-1.amazonaws.com/with.dots/p/a',
@@ -226,11 +233,10 @@ test('a bucket of Amazon is named by the host, and by the path if it has dots; t
 });
 
 test('Amazon gets a checksum of each object, Cloudflare its own region, and errors name the region that was used', async (t) => {
-  const sent: Headers[] = [];
-  t.mock.method(globalThis, 'fetch', async (_url: URL, { headers }: { headers: Headers }) => {
+  const sent: http.IncomingHttpHeaders[] = [];
+  await divertHttps(t, ({ headers }, response) => {
     sent.push(headers);
-    const refusal = { status: 403, headers: { 'x-amz-bucket-region': 'eu-central-1' } };
-    return new Response('<Error><Code>AccessDenied</Code></Error>', refusal);
+    response.writeHead(403, { 'x-amz-bucket-region': 'eu-central-1' }).end('<Error><Code>AccessDenied</Code></Error>');
   });
   const common = {
     bucket: 'plain',
@@ -243,9 +249,9 @@ test('Amazon gets a checksum of each object, Cloudflare its own region, and erro
     new S3Target({ ...common, ...options }).write('a', Buffer.from('abc'));
   await assert.rejects(writeTo({ endpoint: 'https://s3.eu-central-1.amazonaws.com' }), /need the right to list/);
   await assert.rejects(writeTo({ endpoint: 'https://a.r2.cloudflarestorage.com', region: 'eu-central-1' }));
-  const checksums = sent.map((headers) => headers.get('x-amz-checksum-sha256'));
-  assert.deepEqual(checksums, ['ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=', null]);
-  assert.match(sent[1]!.get('authorization')!, /\/auto\/s3\//);
+  const checksums = sent.map((headers) => headers['x-amz-checksum-sha256']);
+  assert.deepEqual(checksums, ['ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=', undefined]);
+  assert.match(sent[1]!.authorization!, /\/auto\/s3\//);
 });
 
 test('a write fails if the store ignores the request for server-side encryption', () =>

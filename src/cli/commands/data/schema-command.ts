@@ -163,7 +163,7 @@ async function check(terminal: Terminal, prefix: string, file: string | undefine
   let rest = '';
   let last: Summary = {};
   const decoder = new TextDecoder();
-  for await (const chunk of response.body!) {
+  for await (const chunk of response.body) {
     const lines = (rest + decoder.decode(chunk as Uint8Array, { stream: true })).split('\n');
     rest = lines.pop()!;
     for (const line of lines) {

@@ -13,7 +13,7 @@ import { errorMessage } from '../../../base/error-message.js';
 import { sizeText } from '../../../client/management/size-text.js';
 import { getDiskUsage, getSizes, type Call } from '../../../client/management/calls.js';
 import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../../client/management/diagnosis-text.js';
-import { callHttp, errorOf } from '../../connect/call-http.js';
+import { callHttp, errorOfProblem } from '../../connect/call-http.js';
 import {
   addManagementOptions,
   callManagement,
@@ -101,7 +101,7 @@ async function readSizes(terminal: Terminal, options: Options, call: Call<SizesJ
   let progress: Progress | undefined;
   let last: SizesLine | undefined;
   try {
-    for await (const text of createInterface({ input: Readable.fromWeb(body!) })) {
+    for await (const text of createInterface({ input: Readable.from(body) })) {
       last = JSON.parse(text) as SizesLine;
       if (last.done !== undefined) break;
       progress ??= startProgress(terminal, 'keys', last.estimatedKeys);
@@ -113,7 +113,7 @@ async function readSizes(terminal: Terminal, options: Options, call: Call<SizesJ
     progress?.stop();
   }
   if (last?.done === undefined) throw new NotServingError(`${options.management}: the response ended early`);
-  if (!last.done) throw await errorOf(Response.json(last.error, { status: last.error.status }));
+  if (!last.done) throw errorOfProblem(last.error.status, last.error);
   const { done: _, ...sizes } = last;
   return sizes;
 }
