@@ -8,8 +8,9 @@
  * The modules of Node.js are loaded by the first request that needs them, and never by an `import`, which would also
  * load the code of `fetch` (node-http-library.ts).
  */
-import type { Agent, AgentOptions, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { PassThrough, type Readable, type Transform } from 'node:stream';
+import { proxyVariablesFor } from './proxy-variables.js';
 
 export interface OutgoingRequest {
   readonly method?: string;
@@ -58,8 +59,10 @@ export function sendRequest(url: URL, { body, signal, ...options }: OutgoingRequ
     signal?.throwIfAborted();
     const isPlain = url.protocol === 'http:';
     const library = isPlain ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https');
-    const agent = agents.get(url.protocol) ?? new library.Agent({ ...AGENT_OPTIONS, proxyEnv: proxyVariables() });
-    agents.set(url.protocol, agent);
+    const proxyEnv = proxyVariablesFor(url);
+    const route = `${url.protocol} ${proxyEnv === undefined ? 'direct' : 'proxied'}`;
+    const agent = agents.get(route) ?? new library.Agent({ ...AGENT_OPTIONS, proxyEnv });
+    agents.set(route, agent);
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     const headers = { ...DEFAULT_HEADERS, ...options.headers, ...length };
     const request = library.request(url, { ...options, headers, agent, timeout: CONNECT_TIMEOUT_MS });
@@ -115,21 +118,4 @@ function decoderOf({ statusCode, headers }: IncomingMessage): Transform {
 /** Node.js uses the code of a reset for an orderly close too. A reset has `syscall`, and a failed handshake has `host`. */
 function isHangUp(error: NodeJS.ErrnoException): boolean {
   return error.code === 'ECONNRESET' && !('syscall' in error) && !('host' in error);
-}
-
-/**
- * Node.js gives its global agent the proxy variables only with NODE_USE_ENV_PROXY=1 or --use-env-proxy. An agent reads
- * them more narrowly than `fetch` does: HTTP_PROXY would not apply to HTTPS, and a domain in NO_PROXY would not cover
- * its subdomains.
- */
-function proxyVariables(): AgentOptions['proxyEnv'] {
-  const env = (process.getBuiltinModule('node:http').globalAgent as { options?: AgentOptions }).options?.proxyEnv;
-  if (env === undefined) return undefined;
-  const plainProxy = env.http_proxy ?? env.HTTP_PROXY;
-  const exempt = (env.no_proxy ?? env.NO_PROXY ?? '').replaceAll(/[[\]]/g, '').match(/[^,\s]+/g) ?? [];
-  return {
-    HTTP_PROXY: plainProxy,
-    HTTPS_PROXY: (env.https_proxy ?? env.HTTPS_PROXY) || plainProxy,
-    NO_PROXY: exempt.flatMap((name) => [name, `.${name}`]).join(','),
-  };
 }

@@ -114,14 +114,24 @@ test('the proxy variables apply only with NODE_USE_ENV_PROXY, and no request loa
     import { sendRequest } from '${new URL('../../../src/platform/http/send-request.js', import.meta.url).href}';
     dns.lookup = (name, options, done) => process.nextTick(done, null, [{ address: '127.0.0.1', family: 4 }]);
     for (const url of ${JSON.stringify(urls)})
-      console.log(await sendRequest(new URL(url), {}).then((response) => response.text(), (error) => error.code));
+      console.log(await sendRequest(new URL(url), {}).then((response) => response.text(), (error) => error.code ?? error.message));
     console.log(process.moduleLoadList.some((name) => name.includes('undici')));`;
   const run = async (variables: NodeJS.ProcessEnv): Promise<string[]> => {
     const env = { HTTP_PROXY, NO_PROXY: 'other.test inside.test', ...variables };
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script], { env });
     return stdout.trimEnd().split('\n');
   };
-  const [off, on] = await Promise.all([run({}), run({ NODE_USE_ENV_PROXY: '1' })]);
+  const [off, on, socks] = await Promise.all([
+    run({}),
+    run({ NODE_USE_ENV_PROXY: '1' }),
+    run({
+      NODE_USE_ENV_PROXY: '1',
+      HTTP_PROXY: HTTP_PROXY.replace('http', 'socks5'),
+      NO_PROXY: `.inside.test:${port}`,
+    }),
+  ]);
   assert.deepEqual(off, ['direct', 'direct', 'EPROTO', 'false']);
   assert.deepEqual(on.slice(0, 3), ['proxied', 'direct', 'ERR_PROXY_TUNNEL']);
+  const refusal = 'a socks5:// proxy is not supported; name an HTTP proxy, or add store.test to NO_PROXY';
+  assert.deepEqual(socks.slice(0, 3), [refusal, 'direct', refusal]);
 });
