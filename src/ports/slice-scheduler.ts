@@ -24,6 +24,11 @@ export interface SliceSchedulerOptions {
 
 /** Background tasks pause if they exceed the budget by more than this. */
 const MAX_OVERRUN_MS = 1;
+/**
+ * A slice begins at the end of a loop turn, before timers and sockets are served again. After this much work in that turn,
+ * the slice is left out, so that two long tasks never follow each other directly.
+ */
+const LONG_TURN_MS = 50;
 
 export class SliceScheduler {
   /** With 'elapsed' accounting, the time of the first use in this loop turn. */
@@ -89,7 +94,9 @@ export class SliceScheduler {
 
   async #runNextSlice(): Promise<void> {
     this.#isSliceOpen = false;
+    const wasLong = this.#chargedMs >= LONG_TURN_MS;
     this.#chargedMs = 0;
+    if (wasLong) this.charge(this.#options.budgetMs);
     const { maxTasksPerTurn = Infinity } = this.#options;
     for (let started = 0; started < maxTasksPerTurn && this.#tasks.length > 0 && !this.isOver; started++) {
       this.#openSlice();

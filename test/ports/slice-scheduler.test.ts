@@ -49,6 +49,14 @@ class Loop {
   }
 }
 
+test('timers and sockets get a turn between two long tasks', async () => {
+  const loop = new Loop();
+  loop.work(300);
+  loop.scheduler.enqueue(() => loop.work(300));
+  // The first of these turns is the end of the turn in which the first task ran.
+  assert.deepEqual([await loop.turn(), await loop.turn()], [[], [300]]);
+});
+
 for (const accounting of ['charged', 'elapsed'] as const) {
   test(`the budget is renewed in the next loop turn (${accounting})`, async () => {
     const loop = new Loop({ accounting });
