@@ -26,11 +26,18 @@ import { MAX_WAITING_CALLS } from '../../src/server/api/etcd/waiting-calls.js';
 import { JSON_SIZE_FACTOR } from '../../src/platform/grpc/json-splitter.js';
 import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.js';
 import { MAX_GRPC_MEMORY_WAIT_MS } from '../../src/ports/grpc.js';
-import { MAX_BATCH_KEYS, MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../../src/database/commands/write-limits.js';
+import {
+  MAX_BATCH_KEYS,
+  MAX_INDEX_STEPS,
+  MAX_RANGE_BYTES,
+  MAX_RANGE_ROWS,
+} from '../../src/database/commands/write-limits.js';
 import { loadConfig } from '../../src/server/config/load.js';
 import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/streams/feeds/definition.js';
 import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/encoding/json/filter/parse-filter.js';
-import { MAX_REGEX_INSTRUCTIONS } from '../../src/encoding/json/filter/regex.js';
+import { MAX_REGEX_INSTRUCTIONS, MAX_UNICODE_CLASSES } from '../../src/encoding/json/filter/regex.js';
+import { MAX_FILTER_PARSING_STEPS } from '../../src/database/commands/filter-compare.js';
+import { MAX_WORK_STEPS } from '../../src/encoding/json/work-budget.js';
 import { MAX_PATCH_MEMBERS } from '../../src/encoding/json/merge-patch.js';
 import { MAX_PATCH_OPERATIONS } from '../../src/encoding/json/operations.js';
 import { MAX_UPDATE_PATHS } from '../../src/encoding/json/update/parse-update.js';
@@ -115,6 +122,11 @@ test('the docs have the limits and defaults of the code', () => {
     'stored values that a transaction reads': MAX_READ_BYTES,
     'stored values that a transaction compares': MAX_COMPARED_BYTES,
     'values that a transaction patches': MAX_PATCH_BYTES,
+    'work of a patch or an update': MAX_WORK_STEPS,
+    'work of a transaction': MAX_WORK_STEPS,
+    'work of parsing the filters of a transaction': MAX_FILTER_PARSING_STEPS,
+    'work of the indexes for a batch per hash tag': MAX_INDEX_STEPS,
+    'Unicode classes in the patterns of a filter': MAX_UNICODE_CLASSES,
     'changes that wait behind unread responses': DEFAULT_TCP_LIMITS.maxDeferredBytes,
     'running ranges, and running queries': DEFAULT_TCP_LIMITS.maxRanges,
     'body of a query or an aggregate': MAX_QUERY_BYTES,

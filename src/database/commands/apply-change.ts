@@ -13,7 +13,7 @@ import { EXPIRIES, USER_DATA } from '../../storage/lsm/row-key.js';
 import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.js';
 import type { Key } from './key.js';
 import { NOT_HERE, type EtcdUpkeep, type IndexUpkeep, type ValueToStore, type Version } from './state.js';
-import { entryProblem } from './write-limits.js';
+import { entryProblem, tooMuchIndexWork } from './write-limits.js';
 
 /**
  * The derived rows of a version that a write replaces: the key of its expiry row, if it has one.
@@ -58,11 +58,12 @@ export function applyChange(
 
 /**
  * A write of many keys calls this after its changes, as only then their index rows are known. If
- * they are too many for one entry, it drops all rows and returns the error.
+ * they are too many for one entry, or take too much work, it drops all rows and returns the error.
  */
 export function dropIfTooLarge(rows: RowWriter, indexes: IndexUpkeep, maxEntryBytes: number): CairnError | null {
   const { rowCount, maxRows } = indexes;
-  const problem = rowCount === 0 ? null : entryProblem(rows.length, rowCount, maxEntryBytes, maxRows);
+  let problem = rowCount === 0 ? null : entryProblem(rows.length, rowCount, maxEntryBytes, maxRows);
+  if (indexes.isOverBudget) problem = tooMuchIndexWork();
   if (problem === null) return null;
   rows.clear();
   indexes.dropped();

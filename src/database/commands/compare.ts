@@ -7,6 +7,7 @@ import { compareStrings } from '../../encoding/json/filter/strings.js';
 import { findValue } from '../../encoding/json/find.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
+import { spend } from '../../encoding/json/work-budget.js';
 import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
 import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
 import { copyValue, type FoundContent } from './content.js';
@@ -48,10 +49,12 @@ export function holds(compare: KeyCompare, found: FoundContent | null): boolean 
     case 'value': {
       const isUnequal = compare.operator === '!=';
       if (found === null || found.contentType !== '') return isUnequal;
-      const text = new JsonText(found.value);
-      const node = findValue(text, parsePointer(compare.path));
+      const pointer = parsePointer(compare.path);
+      const wanted = new JsonText(compare.value);
+      const text = new JsonText(found.value, pointer.steps.length + wanted.depth(0));
+      const node = findValue(text, pointer);
       if (node === null) return isUnequal;
-      return valueHolds(new TextValue(text, node), compare.operator, new TextValue(new JsonText(compare.value), 0));
+      return valueHolds(new TextValue(text, node), compare.operator, new TextValue(wanted, 0));
     }
   }
 }
@@ -62,6 +65,7 @@ function valueHolds(found: TextValue, operator: CompareOperator, wanted: TextVal
   if (a.isNumber(i) && b.isNumber(j)) return isOrdered(compareNumbers(a.source(i), b.source(j)), operator);
   if (!a.isString(i) || !b.isString(j)) return false;
   const [start, end] = [a.start(i), a.end(i)];
+  spend((end - start) / 8);
   const order =
     timeOrderOf(b.string(j))?.(a.bytes, start, end) ??
     compareStrings(a.bytes, start, end, b.bytes, b.start(j), b.end(j));

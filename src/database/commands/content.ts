@@ -10,8 +10,7 @@ import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
 import { JsonPatch } from '../../encoding/json/json-patch.js';
-import { MergePatch } from '../../encoding/json/merge-patch.js';
-import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
+import type { ParsedPatch } from '../../encoding/json/parse-patch.js';
 import { Update } from '../../encoding/json/update/update.js';
 import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';
 import type { Expiry, Patch } from './command.js';
@@ -90,16 +89,14 @@ function endOfTtl(ttlMs: number, revision: Revision, { clockLag, clockSteps }: E
  * Applies a patch to a key's content, which is null for an absent key. An empty patch with an expiry changes only the
  * expiry. The caller must check the write's condition.
  *
- * `onWork` receives the size of the new value plus the bytes that the patch has read. Throws `key_not_found`,
- * `patch_failed`, `too_large`, or the error of a malformed patch.
+ * Throws `key_not_found`, `patch_failed` or `too_large`.
  */
 export function patchedContent(
-  { format, patch, upsert, expiry }: Patch,
+  { upsert, expiry }: Patch,
+  parsed: ParsedPatch,
   found: Content | null,
   maxBytes: number,
-  onWork: (bytes: number) => void = () => undefined,
 ): Content {
-  const parsed = parsePatch(format, patch);
   if (expiry !== null && parsed.isEmpty) {
     if (found !== null) return { ...found, expiry };
     if (upsert !== true) throw new CairnError('key_not_found', 'cannot set the expiry of a key that does not exist');
@@ -108,7 +105,6 @@ export function patchedContent(
     throw new CairnError('key_not_found', 'there is no value to update; with upsert, the update would create one');
   }
   const value = patchedValue(parsed, found, maxBytes);
-  onWork(value.length + (parsed instanceof MergePatch ? 0 : parsed.readBytes));
   return { value, contentType: '', expiry, expiresAt: found?.expiresAt ?? 0 };
 }
 

@@ -2,13 +2,11 @@ import { CairnError } from '../../base/errors.js';
 import { partitionLimitFactor } from '../../base/placement.js';
 import type { TxnOperation } from './command.js';
 import type { OperationResult } from './content.js';
+import { WorkBudget } from '../../encoding/json/work-budget.js';
 
 /** The limit of the values that a transaction reads. It bounds the answer. */
 export const MAX_READ_BYTES = 16 << 20;
-/**
- * Patches count their values before and after. A patch of a value of 1 MiB takes 10 to 50 ms, so a transaction may
- * patch as much as a single patch of the largest value does.
- */
+/** Patches count their values before and after. A transaction may patch as much as a patch of the largest value does. */
 export const MAX_PATCH_BYTES: number = 2 * MAX_READ_BYTES;
 /** The share of each of 64 partitions, whose answers are in memory together. */
 export const MAX_PART_READ_BYTES = 4 << 20;
@@ -24,15 +22,17 @@ export function maxPartReadBytes(partitionCount: number, hasBothBranches: boolea
   return Math.min(maxBytes, MAX_PART_READ_BYTES * partitionLimitFactor(partitionCount));
 }
 
-/** Limits what a transaction may cost the event loop and the memory of a node. */
+/** Limits the values that a transaction has in memory. Its time is limited by `budget`. */
 export class Effort {
+  readonly budget: WorkBudget;
   readonly #maxReadBytes: number;
   readonly #maxPatchBytes: number;
   #readBytes = 0;
   #comparedBytes = 0;
   #patchBytes = 0;
 
-  constructor(maxReadBytes = MAX_READ_BYTES, maxPatchBytes = MAX_PATCH_BYTES) {
+  constructor(budget: WorkBudget = new WorkBudget(), maxReadBytes = MAX_READ_BYTES, maxPatchBytes = MAX_PATCH_BYTES) {
+    this.budget = budget;
     this.#maxReadBytes = maxReadBytes;
     this.#maxPatchBytes = maxPatchBytes;
   }
@@ -49,7 +49,7 @@ export class Effort {
     if (this.#comparedBytes > MAX_COMPARED_BYTES) throw tooMuch('compares', MAX_COMPARED_BYTES);
   }
 
-  /** Counts what a patch reads and writes. Throws `too_large`. */
+  /** Counts a value before or after a patch. Throws `too_large`. */
   patch(bytes: number): void {
     this.#patchBytes += bytes;
     if (this.#patchBytes > this.#maxPatchBytes) throw tooMuch('patches', this.#maxPatchBytes);

@@ -8,7 +8,7 @@ import type { Outcome, Txn } from './command.js';
 import type { WriteLimits } from './write-limits.js';
 import { comparedRanges } from './range-compare.js';
 import { NOT_HERE, type NeedsFetch, type State } from './state.js';
-import { answerOf, txnAnswer, TxnView, writeChanges } from './txn-view.js';
+import { answerOf, txnAnswer, TxnView } from './txn-view.js';
 import type { OperationResult } from './content.js';
 
 /** Evaluates a transaction whose keys are all in this partition. */
@@ -27,7 +27,7 @@ export function evaluateTxn(
     const results = runAll(txn, succeeded, view);
     // The keys of appends are known only now.
     if (view.appendedKeys.some((key) => state.read(key) === NOT_HERE)) return 'needs-fetch';
-    writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
+    view.write(state, revision, rows, limits.maxEntryBytes);
     const answered = rows.count > 0 ? revision : state.revision;
     const answers = results.map((result) => answerOf(result, answered, state.clockSteps));
     return txnAnswer(answered, succeeded, answers, failedCompare);

@@ -9,6 +9,7 @@ import { Matcher } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
+import { WorkBudget } from '../../encoding/json/work-budget.js';
 import type { Delete, Patch } from './command.js';
 import { failureOf } from './condition.js';
 import { contentOf } from './content.js';
@@ -19,17 +20,27 @@ export function hasFilter({ condition }: Delete | Patch): boolean {
 }
 
 /** Returns null if the command may replace `version`, which `state` has just read. */
-export function conditionFailure(command: Delete | Patch, version: Version | null, state: State): CairnError | null {
+export function conditionFailure(
+  command: Delete | Patch,
+  version: Version | null,
+  state: State,
+  budget?: WorkBudget,
+): CairnError | null {
   const { condition } = command;
   if (condition === null) return null;
   const failure = failureOf(condition, version, state);
   if (failure === null || version === null || condition.orFilter === undefined) return failure;
   const { value, contentType } = contentOf(version);
   if (contentType !== '') return failure;
+  const { orFilter } = condition;
+  budget ??= new WorkBudget();
+  budget.allowFor(value.length);
   try {
-    if (!new Matcher(parseFilterText(condition.orFilter, true)).matches(value, 0, value.length)) return failure;
-    const isMerge = command.kind === 'patch' && command.format === 'merge';
-    return isMerge ? new MergePatch(command.patch).typeConflict(new JsonText(value), 0) : null;
+    return budget.run(() => {
+      if (!new Matcher(parseFilterText(orFilter, true)).matches(value, 0, value.length)) return failure;
+      const isMerge = command.kind === 'patch' && command.format === 'merge';
+      return isMerge ? new MergePatch(command.patch).typeConflict(new JsonText(value), 0) : null;
+    });
   } catch (error) {
     return errorOrThrow(error);
   }

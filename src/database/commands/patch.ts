@@ -1,5 +1,7 @@
 import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors.js';
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
+import { parsePatch } from '../../encoding/json/parse-patch.js';
+import { WorkBudget } from '../../encoding/json/work-budget.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
 import type { Patch } from './command.js';
@@ -30,11 +32,15 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
     const { key } = patch;
     const version = state.read(key);
     if (version === NOT_HERE) return 'needs-fetch';
-    const failure = conditionFailure(patch, version, state);
+    const budget = new WorkBudget();
+    const failure = conditionFailure(patch, version, state, budget);
     if (failure !== null) return failure;
     try {
       const before = version === null ? null : contentOf(version);
-      const after = patchedContent(patch, before, limits.maxValueBytes);
+      budget.allowFor(Math.max(before?.value.length ?? 0, patch.patch.length));
+      const after = budget.run(() =>
+        patchedContent(patch, parsePatch(patch.format, patch.patch), before, limits.maxValueBytes),
+      );
       // A patch that only renews the expiry leaves the value as it is.
       const violation = after.value === before?.value ? null : state.violation(key, after);
       if (violation !== null) return violation;

@@ -107,6 +107,8 @@ export interface IndexUpkeep {
   readonly rowCount: number;
   /** The limit of `rowCount` for this write. */
   readonly maxRows: number;
+  /** True if rows are missing, because the earlier keys of this write have used up `MAX_INDEX_STEPS`. */
+  readonly isOverBudget: boolean;
   /** Turns the rows of the key's stored value into those of `value`. Only `applyChange` calls it. */
   change(
     rows: RowWriter,

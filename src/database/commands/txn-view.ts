@@ -4,9 +4,10 @@ import { copyBytes } from '../../base/bytes.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
 import { digitsOf } from '../../encoding/json/increment.js';
+import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
-import { isNever, type Answer, type Append, type Compare, type TxnOperation } from './command.js';
+import { isNever, type Answer, type Append, type Compare, type Patch, type TxnOperation } from './command.js';
 import { keyIsTaken, nextNumber, numberedKey } from './append.js';
 import { holds } from './compare.js';
 import {
@@ -77,6 +78,7 @@ export class TxnView {
   readonly #maxValueBytes: number;
   readonly #effort: Effort;
   readonly #changes = new SmallMap<Uint8Array, ViewChange>(BY_KEY_BYTES);
+  #lastPatch: (Pick<Patch, 'format' | 'patch'> & { readonly parsed: ParsedPatch }) | null = null;
 
   constructor(stored: Stored, maxValueBytes: number, effort: Effort = new Effort()) {
     this.#stored = stored;
@@ -103,6 +105,7 @@ export class TxnView {
     const found = this.peek(key);
     if (found === null) return null;
     this.#effort[use](found.value.length);
+    this.#effort.budget.allowFor(found.value.length);
     return { ...found, value: copyBytes(found.value) };
   }
 
@@ -125,9 +128,13 @@ export class TxnView {
   }
 
   #holds(compare: Compare): boolean {
-    if (compare.target === 'filter') return matchesFilter(compare, this.peek(compare.key), this.#effort);
-    if (compare.target !== 'range')
-      return holds(compare, compare.target === 'value' ? this.#find(compare.key, 'compare') : this.peek(compare.key));
+    if (compare.target === 'filter' || compare.target === 'value') {
+      const found = this.#find(compare.key, 'compare');
+      return this.#effort.budget.run(() =>
+        compare.target === 'filter' ? matchesFilter(compare, found) : holds(compare, found),
+      );
+    }
+    if (compare.target !== 'range') return holds(compare, this.peek(compare.key));
     const ends = this.#stored.ranges!.unchangedUntil(compare);
     if (ends !== null && ends < this.ends) this.ends = ends;
     return ends !== null;
@@ -151,7 +158,10 @@ export class TxnView {
       }
       case 'patch': {
         const before = this.#find(key, 'patch');
-        const patched = patchedContent(operation, before, this.#maxValueBytes, (bytes) => this.#effort.patch(bytes));
+        const patched = this.#effort.budget.run(() =>
+          patchedContent(operation, this.#parsed(operation), before, this.#maxValueBytes),
+        );
+        if (patched.value !== before?.value) this.#effort.patch(patched.value.length);
         const after = withExpiryOf(before, patched);
         // A patch that only renews the expiry leaves the value as it is.
         if (after.value === before?.value) this.#change(key, after);
@@ -160,7 +170,7 @@ export class TxnView {
       }
       case 'increment': {
         const before = this.#find(key, 'patch');
-        const { content, sum } = incremented(operation, before, this.#maxValueBytes);
+        const { content, sum } = this.#effort.budget.run(() => incremented(operation, before, this.#maxValueBytes));
         const after = withExpiryOf(before, content);
         this.#store(key, after);
         return { kind: 'found', found: foundOf(after, digitsOf(sum), 0) };
@@ -170,9 +180,17 @@ export class TxnView {
     }
   }
 
+  /** A transaction often applies one patch to many keys, and parsing a patch costs more than applying it. */
+  #parsed({ format, patch }: Patch): ParsedPatch {
+    const last = this.#lastPatch;
+    if (last?.format === format && Buffer.compare(last.patch, patch) === 0) return last.parsed;
+    this.#lastPatch = { format, patch, parsed: parsePatch(format, patch) };
+    return this.#lastPatch.parsed;
+  }
+
   #append(append: Append): OperationResult {
     const before = this.#find(append.key, 'patch');
-    const number = nextNumber(append, before);
+    const number = this.#effort.budget.run(() => nextNumber(append, before));
     const key = numberedKey(append, number);
     this.appendedKeys.push(key);
     if (this.peek(key) !== null) throw keyIsTaken(append, key);
@@ -182,6 +200,17 @@ export class TxnView {
     const { put } = append;
     this.#store(key, { value: put.value, contentType: put.contentType, expiry: put.expiry, expiresAt: 0 });
     return { kind: 'found', found: foundOf(counter, counter.value, 0) };
+  }
+
+  /** Writes the rows of all changes. Their index rows count against the budget. Throws `too_large`. */
+  write(state: State, revision: Revision, rows: RowWriter, maxEntryBytes: number): void {
+    try {
+      this.#effort.budget.run(() => writeChanges(this.changes, state, revision, rows, maxEntryBytes));
+    } catch (error) {
+      rows.clear();
+      state.indexes.dropped();
+      throw error;
+    }
   }
 
   /** The value is checked when all operations have run. */

@@ -2,12 +2,13 @@
 
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { longListProblem } from '../../base/txn-lengths.js';
+import { WorkBudget } from '../../encoding/json/work-budget.js';
 import { appendsOf, hashTagProblem } from './append.js';
 import type { CommandSpec } from './command-spec.js';
-import type { Command, Txn, TxnOperation } from './command.js';
+import type { Command, Compare, Txn, TxnOperation } from './command.js';
 import { compareSpecOf } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
-import { filterCountProblem, isFilterCompare } from './filter-compare.js';
+import { filterProblem, isFilterCompare, MAX_FILTER_PARSING_STEPS } from './filter-compare.js';
 import { BY_KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { withSender } from './parts.js';
@@ -68,16 +69,17 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
   validate(txn, limits) {
     const { compares, success, failure } = txn;
-    const problem = lengthProblem(compares.length, success.length, failure.length) ?? filterCountProblem(compares);
+    const problem = lengthProblem(compares.length, success.length, failure.length);
     if (problem !== null) return problem;
     const bytes = TXN_SPEC.bytes(txn);
     if (bytes > MAX_TXN_BYTES) {
       return new CairnError('too_large', `expected a transaction of at most ${MAX_TXN_BYTES} bytes, found ${bytes}`);
     }
     const validate = (each: TxnOperation): CairnError | null => operationSpecOf(each).validate(each, limits);
-    const compared =
-      listProblem('compare', compares, (each) => compareSpecOf(each).validate(each, limits)) ??
-      boundsProblem(comparedRanges(txn));
+    const parsing = new WorkBudget(MAX_FILTER_PARSING_STEPS);
+    const validateCompare = (each: Compare): CairnError | null =>
+      (each.target === 'filter' ? filterProblem(each, parsing) : null) ?? compareSpecOf(each).validate(each, limits);
+    const compared = listProblem('compare', compares, validateCompare) ?? boundsProblem(comparedRanges(txn));
     const operations = listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
     return compared ?? operations ?? hashTagProblem(txn);
   },

@@ -24,6 +24,8 @@ export const MAX_BATCH_KEYS = 10_000;
  * the entry that commits a transaction is limited only by its size.
  */
 export const MAX_INDEX_ROWS = 20_000;
+/** The work of finding those rows in the old and the new values, in the steps of encoding/json/work-budget.ts. */
+export const MAX_INDEX_STEPS = 4_000_000;
 
 /** The limits for all ranges that one write reads. They bound its memory, and how long it holds the event loop. */
 export const MAX_RANGE_ROWS = 100_000;
@@ -92,6 +94,14 @@ export function entryProblem(
   const expected = `a write may change at most ${maxIndexRows} index rows in one partition`;
   return new CairnError('too_large', `${expected}; write fewer keys at once, or fewer with the same hash tag`, {
     extra: { maxIndexRows },
+  });
+}
+
+/** It has `maxIndexRows`, so that routers and clients of every release split the write. */
+export function tooMuchIndexWork(): CairnError {
+  const expected = `the indexes may need at most ${MAX_INDEX_STEPS} steps of work for a write in one partition`;
+  return new CairnError('too_large', `${expected}; write fewer keys at once, or fewer with the same hash tag`, {
+    extra: { maxIndexRows: MAX_INDEX_ROWS, maxSteps: MAX_INDEX_STEPS },
   });
 }
 

@@ -4,17 +4,20 @@ import { JsonText } from '../../encoding/json/json-text.js';
 import { MAX_VIOLATIONS } from '../../encoding/json/schema/check-run.js';
 import { compileSchema } from '../../encoding/json/schema/compile.js';
 import type { Schema } from '../../encoding/json/schema/schema.js';
+import { WorkBudget } from '../../encoding/json/work-budget.js';
 import type { ValueToStore } from '../commands/state.js';
 import type { PrefixSchema } from './schema-set.js';
 
 /** Longer values are checked in a worker. */
 const MAX_BYTES_HERE = 256 << 10;
+const MAX_COMPILING_STEPS_HERE = 1_500_000;
 
 /** A schema of the set, ready to check values. */
 export class PrefixRule {
   readonly source: PrefixSchema;
   readonly prefix: Uint8Array;
-  #schema: Schema | null = null;
+  /** Undefined before the first write. Null if only a worker can compile the schema. */
+  #schema: Schema | null | undefined;
 
   constructor(source: PrefixSchema) {
     this.source = source;
@@ -30,15 +33,24 @@ export class PrefixRule {
       return { violations: [{ path: '', message: `expected JSON, found ${contentType}` }], steps: 1 };
     }
     if (value.length > MAX_BYTES_HERE || maxSteps <= 0) return { violations: null, steps: 0 };
+    // Compiled at the first write, so that a start does not take longer. One batch may meet hundreds of schemas.
+    const compilingSteps = this.#schema === undefined ? this.#compile() : 0;
+    if (!this.#schema) return { violations: null, steps: compilingSteps };
+    const { violations, steps } = this.#schema.check(new JsonText(value), maxSteps);
+    return { violations, steps: compilingSteps + steps };
+  }
+
+  /** Returns the steps that it has taken. */
+  #compile(): number {
+    const budget = new WorkBudget(MAX_COMPILING_STEPS_HERE);
     try {
-      // Compiled at the first write, so that a start does not take longer.
-      this.#schema ??= compileSchema(Buffer.from(this.source.schema));
+      this.#schema = budget.run(() => compileSchema(Buffer.from(this.source.schema)));
     } catch (error) {
-      // The worker will report this error.
-      if (error instanceof CairnError) return { violations: null, steps: 0 };
-      throw error;
+      // The worker has time for a costly schema, and reports any other error.
+      if (!(error instanceof CairnError)) throw error;
+      this.#schema = null;
     }
-    return this.#schema.check(new JsonText(value), maxSteps);
+    return Math.ceil(budget.steps);
   }
 }
 

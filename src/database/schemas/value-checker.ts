@@ -1,4 +1,5 @@
 import type { CairnError, Violation } from '../../base/errors.js';
+import { spentSteps } from '../../encoding/json/work-budget.js';
 import type { IndexSet } from '../commands/index-set.js';
 import type { NeedsFetch, State, ValueToStore } from '../commands/state.js';
 import type { Group } from '../../replication/groups/group.js';
@@ -16,6 +17,8 @@ interface Warning {
 
 /** The limit for the response to one write. Beyond the limit, each value reports one violation. */
 const MAX_VIOLATIONS = 100;
+/** Even a short check outlines its whole value. After this much of that work, a worker checks the other values. */
+const MAX_OUTLINING_STEPS = 1_000_000;
 
 /** Checks the values of one write after the other, while they are evaluated. */
 export class ValueChecker implements ValueValidator<CheckedValues> {
@@ -25,6 +28,7 @@ export class ValueChecker implements ValueValidator<CheckedValues> {
   readonly #schemas: SchemaCache;
   #checked: CheckedValues | null = null;
   #stepsLeft = 0;
+  #outliningSteps = 0;
   #violationsLeft = 0;
   /** Values that do not fit, under schemas that only warn. */
   #warnings: Warning[] = [];
@@ -45,6 +49,7 @@ export class ValueChecker implements ValueValidator<CheckedValues> {
   begin(maxSteps: number, checked: CheckedValues | null): void {
     this.#checked = checked;
     this.#stepsLeft = maxSteps;
+    this.#outliningSteps = 0;
     this.#violationsLeft = MAX_VIOLATIONS;
     if (this.#unchecked.length > 0) {
       this.#unchecked = [];
@@ -76,7 +81,9 @@ export class ValueChecker implements ValueValidator<CheckedValues> {
   #check(rule: PrefixRule, value: ValueToStore): readonly Violation[] | null {
     const known = value.contentType === '' ? this.#checked?.find(rule, value.value) : undefined;
     if (known !== undefined) return known;
-    const { violations, steps } = rule.check(value, this.#stepsLeft);
+    const stepsBefore = spentSteps();
+    const { violations, steps } = rule.check(value, this.#outliningSteps < MAX_OUTLINING_STEPS ? this.#stepsLeft : 0);
+    this.#outliningSteps += spentSteps() - stepsBefore;
     this.#stepsLeft -= steps;
     return violations;
   }

@@ -22,7 +22,7 @@ import type { PreparedPart } from './prepare-step.js';
 import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
 import { inWhole, type TxnPart } from '../commands/txn-parts.js';
-import { answerOf, txnAnswer, TxnView, writeChanges } from '../commands/txn-view.js';
+import { answerOf, txnAnswer, TxnView } from '../commands/txn-view.js';
 import type { OperationResult } from '../commands/content.js';
 
 /** The deletion of a commit record takes no more than this. */
@@ -152,7 +152,7 @@ export class CommitStep extends Step {
       };
       take(primary, runAll(primary.txn, succeeded, view));
       for (const { part, prepared } of others) take(part, prepared[branch].results);
-      writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
+      view.write(state, revision, rows, limits.maxEntryBytes);
       const partitions = others.map(({ part }) => part.partition);
       const record = encodeCommitRecord({ succeeded, partitions });
       if (others.length > 0)

@@ -27,6 +27,7 @@ import type { LeaderLocks } from './leader-locks.js';
 import type { OpenRecords } from './open-records.js';
 import { decodeIntent, encodeIntent, recordKey } from './records.js';
 import { changesBytes, TxnView, type Change } from '../commands/txn-view.js';
+import { WorkBudget } from '../../encoding/json/work-budget.js';
 
 /** The limit for one of 64 partitions, over all transactions. */
 const MAX_LOCKED_KEYS = 10_000;
@@ -154,8 +155,10 @@ export class PrepareStep extends Step {
   #prepare({ state, limits, revision, rows }: Evaluation): PreparedPart {
     const { txn, group, partitionCount, attempt, age, allowance } = this.#options;
     const maxBytes = maxPartReadBytes(partitionCount, txn.success.length > 0 && txn.failure.length > 0);
-    const effort = (): Effort => (allowance === 'full' ? new Effort() : new Effort(maxBytes, maxBytes));
-    const compared = TxnView.over(state, limits);
+    // The comparisons and both branches run without a pause, so they share one budget.
+    const budget = new WorkBudget();
+    const effort = (): Effort => (allowance === 'full' ? new Effort(budget) : new Effort(budget, maxBytes, maxBytes));
+    const compared = TxnView.over(state, limits, new Effort(budget));
     const failedCompare = compared.firstFailed(txn.compares);
     const isHolding = failedCompare === -1;
     // If a comparison fails here, the failure branch will certainly run.
@@ -168,7 +171,7 @@ export class PrepareStep extends Step {
     // The vote must fit one message. Two shares always do.
     const readBytes = readBytesOf(txn.success, success.results) + readBytesOf(txn.failure, failure.results);
     if (readBytes > MAX_READ_BYTES) throw EXCEEDS_ALLOWANCE;
-    const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
+    const sizes = [success, failure].map(({ changes }) => budget.run(() => resolvedSize(changes, state, revision)));
     // The failure branch does not depend on the ranges.
     const ranges = comparedRanges(txn);
     this.#lockedRanges =

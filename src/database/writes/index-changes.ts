@@ -9,7 +9,8 @@ import { indexRowPayload, IndexRows, isSpelledRow, type Index } from '../command
 import { IndexSet } from '../commands/index-set.js';
 import type { Key } from '../commands/key.js';
 import type { IndexUpkeep, ValueToStore } from '../commands/state.js';
-import { MAX_INDEX_ROWS } from '../commands/write-limits.js';
+import { MAX_INDEX_ROWS, MAX_INDEX_STEPS } from '../commands/write-limits.js';
+import { spentSteps } from '../../encoding/json/work-budget.js';
 import { ABSENT, BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
@@ -31,6 +32,8 @@ export class IndexChanges implements IndexUpkeep {
   /** The index rows of all entries that were appended. */
   rowsWritten = 0;
   maxRows = MAX_INDEX_ROWS;
+  isOverBudget = false;
+  #steps = 0;
   #maxEntryBytes = Infinity;
   /** The bytes of the stored values that this evaluation has parsed. */
   #parsedBytes = 0;
@@ -54,7 +57,7 @@ export class IndexChanges implements IndexUpkeep {
     this.#epoch = ANY_EPOCH;
     this.#fetched = fetched;
     this.#parsedBytes = 0;
-    this.rowCount = 0;
+    this.dropped();
     if (this.#missing.length > 0) this.#missing = [];
   }
 
@@ -94,8 +97,16 @@ export class IndexChanges implements IndexUpkeep {
     if (indexes.length === 0 || this.rowCount > this.maxRows) return;
     if (this.rowCount > 0 && rows.length > this.#maxEntryBytes) return;
     const json = hasExpired(expiresAt, revision) ? null : jsonOf(value);
+    // Transactions and steps have no limit of rows, and none here. The first key of any write fits.
+    if (this.#steps > MAX_INDEX_STEPS && this.maxRows !== Infinity) {
+      this.isOverBudget = true;
+      return;
+    }
+    const stepsBefore = spentSteps();
     const after = this.#newRows(indexes, key, json);
-    if (!this.#readStored(indexes, key, revision, json)) return;
+    const isKnown = this.#readStored(indexes, key, revision, json);
+    this.#steps += spentSteps() - stepsBefore;
+    if (!isKnown) return;
     const before = this.#before.rows;
     const isExpirySame = this.#before.expiresAt === expiresAt;
     // Both lists are sorted, so one merge finds what differs.
@@ -109,7 +120,8 @@ export class IndexChanges implements IndexUpkeep {
   }
 
   dropped(): void {
-    this.rowCount = 0;
+    this.rowCount = this.#steps = 0;
+    this.isOverBudget = false;
   }
 
   leaveOutAfter(epoch: number): void {

@@ -17,6 +17,7 @@ import type { Revision } from '../../base/times.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done, Outcome } from '../commands/command.js';
 import { senderRefusal } from '../commands/parts.js';
+import { spentSteps } from '../../encoding/json/work-budget.js';
 import { MAX_READ_BYTES, readsTooMuch } from '../commands/effort.js';
 import type { NeedsFetch, ReadRange, State } from '../commands/state.js';
 import { exceedsEntry, MAX_INDEX_ROWS, tooLarge, type WriteLimits } from '../commands/write-limits.js';
@@ -56,6 +57,8 @@ import type { ValueValidator } from './value-validator.js';
  * not loop for ever.
  */
 const MAX_REPEATS = 16;
+/** After a batch with this much work, batches share the time slices of patches. */
+const LONG_BATCH_STEPS = 2_000_000;
 /** This many writes of all partitions may wait for latches. Further writes are rejected. */
 const MAX_LATCHED_WRITES = 16_384;
 /** This many writes may hold the rows of their ranges at the same time. */
@@ -107,6 +110,8 @@ export class Writer {
   readonly #rangeSlice: SliceScheduler;
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
+  /** Schemas and indexes can make a batch as slow as a patch. Such a batch is often evaluated again, or split. */
+  #wasBatchLong = false;
   readonly #checkLatches: CheckLatches;
   readonly #sessionOrder: SessionOrder;
   readonly #expiryCleanup: ExpiryCleanup;
@@ -161,7 +166,7 @@ export class Writer {
     const spec = workSpecOf(work);
     const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.limits);
     if (refusal !== null) return refusal;
-    if (!this.#mustQueue(work, spec.isLong)) {
+    if (!this.#mustQueue(work)) {
       const outcome = this.#attempt(group, work, null, done);
       if (outcome === 'locked') return this.#locks.wait(group, spec.own(work), done);
       if (outcome !== 'needs-fetch') return outcome;
@@ -177,7 +182,7 @@ export class Writer {
    */
   writeNow(partition: number, command: Command, done: Done, repeat?: Repeat): CairnError | 'later' | null {
     const spec = specOf(command);
-    if (this.#mustQueue(command, spec.isLong)) return 'later';
+    if (this.#mustQueue(command)) return 'later';
     const group = this.#host.groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
     if (refusal !== null) return refusal;
@@ -185,10 +190,13 @@ export class Writer {
     return outcome === null || outcome instanceof CairnError ? outcome : 'later';
   }
 
-  #mustQueue(work: Work, isLong: boolean): boolean {
-    return (
-      (isLong && !this.#patches.hasTime) || this.#checkLatches.isContended(work) || this.#sessionOrder.isBehind(work)
-    );
+  #mustQueue(work: Work): boolean {
+    return this.#lacksTime(work) || this.#checkLatches.isContended(work) || this.#sessionOrder.isBehind(work);
+  }
+
+  #lacksTime(work: Work): boolean {
+    const isLong = work.kind === 'batch' ? this.#wasBatchLong : workSpecOf(work).isLong;
+    return isLong && !this.#patches.hasTime;
   }
 
   /**
@@ -314,11 +322,14 @@ export class Writer {
     const { limits } = this;
     const { isLong } = workSpecOf(work);
     let outcome: Outcome | NeedsFetch;
-    if (isLong) this.#patches.beginEvaluation();
+    const isBatch = work.kind === 'batch';
+    const stepsBefore = isBatch ? spentSteps() : 0;
+    if (isLong || isBatch) this.#patches.beginEvaluation();
     if (work.kind === 'step') outcome = work.evaluate({ group, state, limits, revision, rows });
     else if (work.retry === undefined) outcome = specOf(work).evaluate(work, state, limits, revision, rows);
     else outcome = this.idempotency.evaluate(work, work.retry, { group, state, limits, revision, rows });
-    if (isLong) this.#patches.endEvaluation();
+    if (isBatch) this.#wasBatchLong = spentSteps() - stepsBefore > LONG_BATCH_STEPS;
+    if (isBatch ? this.#wasBatchLong : isLong) this.#patches.endEvaluation();
     return outcome;
   }
 
@@ -349,8 +360,7 @@ export class Writer {
           // After a wait the keys have other values, so the last evaluation is of no use.
           if (keys.length > 0 && latches!.acquired !== null) await latches!.acquired;
           else if (fetches > 0) await this.#fetch(group, work, fetched);
-          if (spec.isLong && !this.#patches.hasTime)
-            await this.#patches.wait(spec.bytes(work), this.#maxQueuedMs(work));
+          if (this.#lacksTime(work)) await this.#patches.wait(spec.bytes(work), this.#maxQueuedMs(work));
         } catch (error) {
           // A repair or a compaction may have replaced the damaged table during the read.
           const mayBeReadable = isCorruption(error) && !group.raft.isDamaged && !isRetry;

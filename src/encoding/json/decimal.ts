@@ -1,3 +1,5 @@
+import { spend } from './work-budget.js';
+
 const ZERO = 0x30;
 
 /** A number as `digits` times ten to the power of `exponent`; no zeros at the ends of `digits`. */
@@ -77,6 +79,7 @@ function signOf({ isNegative, digits }: Decimal): number {
 
 /** `text` is a JSON number. */
 export function decimal(text: string): Decimal {
+  spend(32 + text.length / 16);
   const isNegative = text.startsWith('-');
   const [mantissa = '', power = '0'] = text.slice(isNegative ? 1 : 0).split(/[eE]/);
   const [whole = '', fraction = ''] = mantissa.split('.');

@@ -1,6 +1,8 @@
+import { nameKey } from '../../base/chosen-names.js';
 import type { JsonText } from './json-text.js';
-import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
+import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.js';
 import { arrayIndex } from './pointer.js';
+import { spend } from './work-budget.js';
 
 // A document while a patch changes it. Only the arrays and objects that an operation reaches into
 // are split into pieces. All other text stays whole, and `write.ts` copies it unchanged.
@@ -24,115 +26,145 @@ export class TextValue {
 
 /** Unchanged neighbours in an array or object: the children `first` to `end` - 1. */
 export interface UnchangedRun {
+  /** As in `Item`, for the first of the children. */
+  index: number;
   readonly first: number;
   readonly end: number;
 }
 
 /** One element or member that an operation has accessed, changed or added. */
 export class Item {
+  /** The position of an element in its array. The members of an object only need ascending numbers. */
+  index: number;
   /** Its position among the children of the text, or `ABSENT_MEMBER` for a new one. */
   readonly child: number;
   /** The name of a new member. */
-  readonly name: NewName | null;
+  readonly name: string | null;
   draft: Draft;
+  /** A sum that is written in place of `draft`. No operation reads it, so it needs no `JsonText`. */
+  digits: string | null = null;
 
-  constructor(child: number, name: NewName | null, draft: Draft) {
+  constructor(draft: Draft, index = 0, child: number = ABSENT_MEMBER, name: string | null = null) {
+    this.index = index;
     this.child = child;
     this.name = name;
     this.draft = draft;
   }
 }
 
-export interface NewName {
-  readonly name: string;
-  /** The name in quotes, with its colon. */
-  readonly bytes: Buffer;
-}
-
-export function newName(name: string): NewName {
-  const bytes = Buffer.from(`${JSON.stringify(name)}:`);
-  return { name, bytes };
-}
-
-/** An array or object as a list of pieces. */
+/** An array or object as a list of pieces. The pieces ascend by `index`, so a binary search finds any child. */
 export class Container {
   readonly text: JsonText;
   readonly value: number;
   readonly children: Uint32Array;
   readonly isArray: boolean;
-  pieces: (UnchangedRun | Item)[];
+  readonly pieces: (UnchangedRun | Item)[] = [];
+  /** The number of an array's elements. In an object it is the next `index`. */
+  length = 0;
   #finder: MemberFinder | null = null;
+  /** The new members, by `nameKey`. */
+  #added: Map<string, Item> | null = null;
 
   constructor({ text, value }: TextValue) {
     this.text = text;
     this.value = value;
     this.isArray = text.isArray(value);
     this.children = text.children(value);
-    this.pieces = this.children.length === 0 ? [] : [{ first: 0, end: this.children.length }];
+    this.appendRun(0, this.children.length);
   }
 
-  /** Elements or members. */
-  get length(): number {
-    let length = 0;
-    for (const piece of this.pieces) length += piece instanceof Item ? 1 : piece.end - piece.first;
-    return length;
-  }
-
-  /** Finds the members that the text has. */
-  get finder(): MemberFinder {
-    return (this.#finder ??= new MemberFinder(this.text, this.children));
-  }
-
-  /** The value that the text has for a child. */
-  original(child: number): TextValue {
-    const entry = this.children[child]!;
-    return new TextValue(this.text, this.isArray ? entry : entry + 1);
-  }
-
-  /** Splits off an element or member as an `Item`. Returns its position in `pieces`, `ABSENT_MEMBER` or `REPEATED`. */
-  reach(step: string): number {
+  /** Splits off an element or member as an `Item`. Returns null if there is none. */
+  reach(step: string): Item | null | typeof REPEATED {
+    spend(4 + step.length / 16);
     if (!this.isArray) return this.#reachMember(step);
     const index = arrayIndex(step);
-    return index === null ? ABSENT_MEMBER : this.#reachElement(index);
+    return index === null ? null : this.#reachIndex(index);
   }
 
-  /** The item at a position that `reach` gave. */
-  item(position: number): Item {
-    return this.pieces[position] as Item;
+  /** Adds a last element, or a member whose name the object does not have. */
+  append(draft: Draft, name: string | null = null): Item {
+    spend(name === null ? 4 : 24);
+    const item = new Item(draft, this.length++, ABSENT_MEMBER, name);
+    this.pieces.push(item);
+    if (name !== null) (this.#added ??= new Map()).set(nameKey(name), item);
+    return item;
   }
 
-  #reachElement(index: number): number {
-    let before = 0;
-    for (let position = 0; position < this.pieces.length; position++) {
-      const piece = this.pieces[position]!;
-      const length = piece instanceof Item ? 1 : piece.end - piece.first;
-      if (index < before + length) {
-        return piece instanceof Item ? position : this.#cutOut(position, piece, piece.first + index - before);
-      }
-      before += length;
+  /** Appends the children `first` to `end` - 1 of the text. */
+  appendRun(first: number, end: number): void {
+    if (first >= end) return;
+    spend(2);
+    this.pieces.push({ index: this.length, first, end });
+    this.length += end - first;
+  }
+
+  /** Inserts an element. `index` is at most the length. */
+  insert(index: number, draft: Draft): void {
+    const position = this.#reachIndex(index) === null ? this.pieces.length : this.#positionOf(index);
+    this.#shift(position, 1);
+    this.pieces.splice(position, 0, new Item(draft, index));
+  }
+
+  remove({ index, name }: Item): void {
+    const position = this.#positionOf(index);
+    this.pieces.splice(position, 1);
+    if (this.isArray) this.#shift(position, -1);
+    if (name !== null) this.#added!.delete(nameKey(name));
+  }
+
+  /** Removes all elements of an array. */
+  clear(): void {
+    this.pieces.length = this.length = 0;
+  }
+
+  #shift(from: number, by: number): void {
+    const { pieces } = this;
+    spend((pieces.length - from) / 8);
+    for (let position = from; position < pieces.length; position++) pieces[position]!.index += by;
+    this.length += by;
+  }
+
+  #reachMember(name: string): Item | null | typeof REPEATED {
+    const added = this.#added?.get(nameKey(name));
+    if (added !== undefined || this.children.length === 0) return added ?? null;
+    const child = (this.#finder ??= new MemberFinder(this.text, this.children)).find(name);
+    if (child === REPEATED) return REPEATED;
+    return child === ABSENT_MEMBER ? null : this.#reachIndex(child);
+  }
+
+  #reachIndex(index: number): Item | null {
+    const position = this.#positionOf(index);
+    if (position === -1) return null;
+    const piece = this.pieces[position]!;
+    if (piece instanceof Item) return piece.index === index ? piece : null;
+    const { first, end } = piece;
+    const child = first + index - piece.index;
+    if (child >= end) return null;
+    const entry = this.children[child]!;
+    const item = new Item(new TextValue(this.text, this.isArray ? entry : entry + 1), index, child);
+    this.pieces[position] = item;
+    if (child + 1 < end) this.#put(position + 1, { index: index + 1, first: child + 1, end });
+    if (first < child) this.#put(position, { index: piece.index, first, end: child });
+    return item;
+  }
+
+  /** Most patches name their members in the stored order, and `push` is several times as fast as `splice`. */
+  #put(position: number, run: UnchangedRun): void {
+    if (position === this.pieces.length) this.pieces.push(run);
+    else {
+      spend(2 + (this.pieces.length - position) / 64);
+      this.pieces.splice(position, 0, run);
     }
-    return ABSENT_MEMBER;
   }
 
-  #reachMember(name: string): number {
-    const child = this.finder.find(name);
-    if (child < ABSENT_MEMBER) return child;
-    for (let position = 0; position < this.pieces.length; position++) {
-      const piece = this.pieces[position]!;
-      if (piece instanceof Item) {
-        if (piece.child === ABSENT_MEMBER ? piece.name?.name === name : piece.child === child) return position;
-      } else if (piece.first <= child && child < piece.end) {
-        return this.#cutOut(position, piece, child);
-      }
+  /** The position of the last piece that begins at `index` or before, or -1. */
+  #positionOf(index: number): number {
+    let low = 0;
+    for (let high = this.pieces.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if (this.pieces[middle]!.index <= index) low = middle + 1;
+      else high = middle;
     }
-    return ABSENT_MEMBER;
-  }
-
-  #cutOut(position: number, { first, end }: UnchangedRun, child: number): number {
-    const parts: (UnchangedRun | Item)[] = [new Item(child, null, this.original(child))];
-    if (first < child) parts.unshift({ first, end: child });
-    if (child + 1 < end) parts.push({ first: child + 1, end });
-    this.pieces.splice(position, 1, ...parts);
-    return first < child ? position + 1 : position;
+    return low - 1;
   }
 }

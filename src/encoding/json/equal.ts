@@ -6,6 +6,7 @@ import type { TextValue } from './draft.js';
 import { unescapeInto } from './filter/strings.js';
 import type { JsonText } from './json-text.js';
 import { MemberFinder } from './member-finder.js';
+import { spend } from './work-budget.js';
 
 const FNV_PRIME = 0x01000193;
 
@@ -19,6 +20,7 @@ export function equalValues(a: TextValue, b: TextValue): boolean {
 }
 
 function equal(a: JsonText, i: number, b: JsonText, j: number): boolean {
+  spend(1);
   if (a.isArray(i)) return b.isArray(j) && equalArrays(a, i, b, j);
   if (a.isObject(i)) return b.isObject(j) && equalObjects(a, i, b, j);
   if (sameText(a, i, b, j)) return true;
@@ -69,6 +71,7 @@ function equalObjects(a: JsonText, i: number, b: JsonText, j: number): boolean {
  * characters, objects in any order of members.
  */
 export function canonicalText(text: JsonText, value: number): string {
+  spend(4 + (text.end(value) - text.start(value)) / 32);
   if (text.isArray(value)) {
     const items: string[] = [];
     for (let item = value + 1; item < text.next(value); item = text.next(item)) items.push(canonicalText(text, item));
@@ -79,6 +82,7 @@ export function canonicalText(text: JsonText, value: number): string {
     for (let name = value + 1; name < text.next(value); name = text.next(name + 1)) {
       members.push(`${canonicalText(text, name)}:${canonicalText(text, name + 1)}`);
     }
+    spend(members.length * Math.log2(1 + members.length));
     return `{${members.sort((a, b) => (a < b ? -1 : 1)).join()}}`;
   }
   if (text.isNumber(value)) return canonicalNumber(text.source(value));
@@ -90,6 +94,7 @@ export function canonicalText(text: JsonText, value: number): string {
  * names and scalars in the value, so the order of members does not matter. Different values may share it too.
  */
 export function fingerprintOf(text: JsonText, value: number): number {
+  spend((text.next(value) - value) / 2 + (text.end(value) - text.start(value)) / 16);
   let sum = 0;
   for (let inner = value, end = text.next(value); inner < end; inner++) {
     if (text.isString(inner)) sum = (sum + hashOfString(text, inner)) | 0;
@@ -101,6 +106,7 @@ export function fingerprintOf(text: JsonText, value: number): number {
 function hashOfString(text: JsonText, string: number): number {
   const [start, end] = [text.start(string) + 1, text.end(string) - 1];
   if (!text.hasEscapes(string)) return xxHash32(text.bytes, start, end - start);
+  spend(3);
   const characters = Buffer.allocUnsafe(end - start + 3);
   return xxHash32(characters, 0, unescapeInto(text.bytes, start, end, characters, end - start));
 }

@@ -1,13 +1,14 @@
 import { CairnError } from '../../base/errors.js';
 import { jsonProblem, MAX_JSON_DEPTH } from '../codec/json-scan.js';
-import { Container, Item, newName, TextValue } from './draft.js';
+import { Container, Item, TextValue } from './draft.js';
 import { equalValues } from './equal.js';
 import { JsonText } from './json-text.js';
-import { ABSENT_MEMBER, REPEATED } from './member-finder.js';
+import { REPEATED } from './member-finder.js';
 import { kindOf, parseOperations, type Operation } from './operations.js';
 import { arrayIndex, shortened, type Pointer } from './pointer.js';
 import { withinSizeLimit } from './patched-value.js';
 import { writeDraft } from './write.js';
+import { spend } from './work-budget.js';
 
 /**
  * How much the operations of one patch may read, in multiples of the largest value. `copy` and
@@ -18,8 +19,6 @@ const READ_FACTOR = 4;
 
 /** A JSON patch (RFC 6902) that has been checked. */
 export class JsonPatch {
-  /** What the operations of the last `apply` have read, beside the value itself. */
-  readBytes = 0;
   readonly #operations: readonly Operation[];
 
   /** Keeps a view of `patch`. Throws `invalid_json` or `invalid_request`. */
@@ -40,9 +39,9 @@ export class JsonPatch {
     const text = new JsonText(target, Math.max(0, ...this.#operations.map(levelsReadBy)));
     const document = new PatchedDocument(new TextValue(text, 0), maxValueBytes * READ_FACTOR);
     this.#operations.forEach((operation, index) => document.run(operation, index));
-    this.readBytes = document.readBytes;
     const result = withinSizeLimit(writeDraft(document.root.draft, maxValueBytes), maxValueBytes);
     const deepening = this.#operations.findLastIndex(mayNestTooDeeply);
+    if (deepening !== -1) spend(result.length / 8);
     // Each part of the result is valid text, so only its depth can be wrong.
     if (deepening !== -1 && jsonProblem(result, 0, result.length) !== null) {
       const expected = `a result with at most ${MAX_JSON_DEPTH} nested arrays and objects, found more`;
@@ -68,12 +67,12 @@ function mayNestTooDeeply(operation: Operation): boolean {
 class PatchedDocument {
   /** The whole document, as if it were an element of an array. */
   readonly root: Item;
-  readBytes = 0;
   readonly #readLimit: number;
+  #readBytes = 0;
   #index = 0;
 
   constructor(target: TextValue, readLimitBytes: number) {
-    this.root = new Item(ABSENT_MEMBER, null, target);
+    this.root = new Item(target);
     this.#readLimit = readLimitBytes;
   }
 
@@ -116,49 +115,46 @@ class PatchedDocument {
       const length = parent.length;
       const index = step === '-' ? length : arrayIndex(step);
       if (index === null || index > length) this.#fail(path, `"-" or an index from 0 to ${length}`);
-      const position = index === length ? parent.pieces.length : parent.reach(step);
-      parent.pieces.splice(position, 0, new Item(ABSENT_MEMBER, null, value));
-      return;
+      return parent.insert(index, value);
     }
-    const position = parent.reach(step);
-    if (position === REPEATED) this.#failRepeated(path, step);
-    if (position === ABSENT_MEMBER) parent.pieces.push(new Item(ABSENT_MEMBER, newName(step), value));
-    else parent.item(position).draft = value;
+    const item = parent.reach(step);
+    if (item === REPEATED) this.#failRepeated(path, step);
+    if (item === null) parent.append(value, step);
+    else item.draft = value;
   }
 
   #remove(path: Pointer): void {
     const depth = path.steps.length - 1;
     const parent = this.#container(path, depth);
-    parent.pieces.splice(this.#reach(parent, path, depth), 1);
+    parent.remove(this.#reach(parent, path, depth));
   }
 
   /** Reads the value for `copy` and `test`. */
   #read(path: Pointer): TextValue {
     const value = this.#asText(this.#item(path), path);
-    this.#spend(value.byteLength, path);
+    this.#countRead(value.byteLength, path);
     return value;
   }
 
   /** Serializes a value that earlier operations have split into pieces, so that it can be copied. */
   #asText(item: Item, path: Pointer): TextValue {
     if (item.draft instanceof TextValue) return item.draft;
-    const text = writeDraft(item.draft, this.#readLimit - this.readBytes);
+    const text = writeDraft(item.draft, this.#readLimit - this.#readBytes);
     if (text === null) this.#failReading(path);
-    this.#spend(text.length, path);
+    this.#countRead(text.length, path);
     item.draft = new TextValue(new JsonText(text), 0);
     return item.draft;
   }
 
-  #spend(bytes: number, path: Pointer): void {
-    if (bytes > this.#readLimit - this.readBytes) this.#failReading(path);
-    this.readBytes += bytes;
+  #countRead(bytes: number, path: Pointer): void {
+    if (bytes > this.#readLimit - this.#readBytes) this.#failReading(path);
+    this.#readBytes += bytes;
   }
 
   #item(path: Pointer): Item {
     const depth = path.steps.length;
     if (depth === 0) return this.root;
-    const parent = this.#container(path, depth - 1);
-    return parent.item(this.#reach(parent, path, depth - 1));
+    return this.#reach(this.#container(path, depth - 1), path, depth - 1);
   }
 
   /** The array or object at the first `depth` steps of the path. */
@@ -175,16 +171,16 @@ class PatchedDocument {
         item.draft = draft;
       }
       if (i === depth) return draft;
-      item = draft.item(this.#reach(draft, path, i));
+      item = this.#reach(draft, path, i);
     }
   }
 
-  #reach(container: Container, path: Pointer, depth: number): number {
+  #reach(container: Container, path: Pointer, depth: number): Item {
     const step = path.steps[depth]!;
-    const position = container.reach(step);
-    if (position === REPEATED) this.#failRepeated(path, step);
-    if (position === ABSENT_MEMBER) this.#fail(path, `a value at ${positionOf(path, depth + 1)}, found none`);
-    return position;
+    const item = container.reach(step);
+    if (item === REPEATED) this.#failRepeated(path, step);
+    if (item === null) this.#fail(path, `a value at ${positionOf(path, depth + 1)}, found none`);
+    return item;
   }
 
   #failRepeated(path: Pointer, name: string): never {

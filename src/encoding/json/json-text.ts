@@ -2,6 +2,7 @@ import { parseJsonString } from '../../base/chosen-names.js';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { skipContainer } from './filter/skip.js';
+import { spend } from './work-budget.js';
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
@@ -113,6 +114,7 @@ export class JsonText {
     }
     if (count === 0 || open.length > 0) throw notJson();
     if (outline === slab) slabUsed += count * FIELDS;
+    spend(2 + count / 2 + bytes.length / 32);
     this.#outline = outline;
     this.#base = base;
   }
@@ -167,6 +169,7 @@ export class JsonText {
     const end = this.next(container);
     let count = 0;
     for (let child = container + 1; child < end; child = this.next(child + step)) count++;
+    spend(4 + count / 2);
     const children = new Uint32Array(count);
     count = 0;
     for (let child = container + 1; child < end; child = this.next(child + step)) children[count++] = child;
@@ -175,11 +178,14 @@ export class JsonText {
 
   /** How many arrays and objects are nested in each other, from this value on: 0 for `5`, and 2 for `[[],{}]`. */
   depth(value: number): number {
+    const end = this.next(value);
+    spend(end - value);
     const ends: number[] = [];
     let deepest = 0;
-    for (let inner = value; inner < this.next(value); inner++) {
-      while (inner === ends.at(-1)) ends.pop();
-      if (this.isArray(inner) || this.isObject(inner)) deepest = Math.max(deepest, ends.push(this.next(inner)));
+    for (let inner = value; inner < end; inner++) {
+      if (!this.isArray(inner) && !this.isObject(inner)) continue;
+      while (ends.length > 0 && ends[ends.length - 1]! <= inner) ends.pop();
+      deepest = Math.max(deepest, ends.push(this.next(inner)));
     }
     return deepest;
   }
@@ -187,6 +193,7 @@ export class JsonText {
   /** A string without its quotes and escapes. */
   string(value: number): string {
     const [start, end] = [this.start(value), this.end(value)];
+    spend((this.hasEscapes(value) ? 16 : 1) + (end - start) / 16);
     if (this.hasEscapes(value)) return parseJsonString(this.bytes.toString('utf8', start, end));
     return decodeText(this.bytes, 'utf8', start + 1, end - 1);
   }
@@ -202,13 +209,16 @@ export class JsonText {
 
   /** The unchanged text of a value. */
   source(value: number): string {
-    return decodeText(this.bytes, 'utf8', this.start(value), this.end(value));
+    const [start, end] = [this.start(value), this.end(value)];
+    spend(1 + (end - start) / 16);
+    return decodeText(this.bytes, 'utf8', start, end);
   }
 
   /** The offset at which the white space before `offset` begins. */
   beforeSpace(offset: number): number {
     let at = offset;
     while (at > 0 && this.bytes[at - 1]! <= SPACE) at--;
+    if (at < offset) spend((offset - at) / 16);
     return at;
   }
 }
@@ -224,6 +234,7 @@ function roomFor(length: number): Uint32Array {
 }
 
 function doubled(outline: Uint32Array): Uint32Array {
+  spend(outline.length / 32);
   const larger = new Uint32Array(2 * outline.length);
   larger.set(outline);
   return larger;

@@ -1,6 +1,8 @@
 import { equalRanges } from '../../base/bytes.js';
 import { nameKey } from '../../base/chosen-names.js';
 import type { JsonText } from './json-text.js';
+import { encodeShortAscii, SHORT_ASCII } from './short-ascii.js';
+import { spend } from './work-budget.js';
 
 /** Results of a search when no member, or more than one, has the name. */
 export const ABSENT_MEMBER = -1;
@@ -36,6 +38,7 @@ export class MemberFinder {
   constructor(text: JsonText, names: Uint32Array) {
     this.#text = text;
     this.#names = names;
+    spend(2);
     if (names.length >= MIN_TABLE_NAMES) {
       this.#heads = new Uint32Array(2 ** Math.ceil(Math.log2(names.length + 1)));
       this.#links = new Uint32Array(names.length);
@@ -45,7 +48,11 @@ export class MemberFinder {
 
   /** A member's position among the object's children, `ABSENT_MEMBER` or `REPEATED`. */
   find(name: string): number {
+    spend(1);
     if (this.#map !== null) return this.#result(this.#map.get(nameKey(name)) ?? ABSENT_MEMBER);
+    const length = encodeShortAscii(name);
+    if (length !== -1) return this.#result(this.#search(SHORT_ASCII, 0, length));
+    spend(4);
     // The text is valid UTF-8, which can't hold half of a surrogate pair.
     if (!name.isWellFormed()) return ABSENT_MEMBER;
     const bytes = Buffer.from(name);
@@ -109,17 +116,20 @@ export class MemberFinder {
     const name = this.#names[position]!;
     const from = text.start(name) + 1;
     const length = text.end(name) - 1 - from;
+    spend(length === end - start ? 0.25 + length / 32 : 0.25);
     return length === end - start && equalRanges(text.bytes, from, bytes, start, length);
   }
 
   /** FNV-1a. */
   #slotOf(bytes: Uint8Array, start: number, end: number): number {
+    spend(0.5 + (end - start) / 16);
     let hash = 0x811c9dc5;
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
     return (hash ^ (hash >>> 15)) & (this.#heads.length - 1);
   }
 
   #mapOfNames(): Map<string, number> {
+    spend(12 * this.#names.length);
     const repeated = new Set<number>();
     const map = new Map<string, number>();
     for (let position = 0; position < this.#names.length; position++) {

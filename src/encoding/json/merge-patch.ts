@@ -6,6 +6,7 @@ import { withinSizeLimit } from './patched-value.js';
 import { pointerTo, shortened } from './pointer.js';
 import { findUpdateSyntax } from './update-syntax.js';
 import { TextWriter } from './write.js';
+import { spend } from './work-budget.js';
 
 /** The limit for all objects of a patch together. */
 export const MAX_PATCH_MEMBERS = 10_000;
@@ -108,6 +109,7 @@ class Merge {
     }
     const names = patch.children(change);
     const finder = new MemberFinder(patch, names);
+    spend(4 + 2 * names.length);
     const isDone = new Uint8Array(names.length);
     const members = new MemberWriter(target, old, result);
     const end = target.next(old);

@@ -4,6 +4,7 @@ import { TextValue } from './draft.js';
 import { JsonText } from './json-text.js';
 import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.js';
 import { parsePointer, shortened, type Pointer } from './pointer.js';
+import { spend } from './work-budget.js';
 
 /** One operation of a JSON patch (RFC 6902 section 4). */
 export type Operation =
@@ -33,6 +34,7 @@ export function parseOperations(patch: Uint8Array): Operation[] {
 }
 
 function parseOperation(text: JsonText, entry: number): Operation {
+  spend(16);
   if (!text.isObject(entry)) throw refusal('', `an object, found ${kindOf(text, entry)}`);
   const names = text.children(entry);
   const finder = new MemberFinder(text, names);

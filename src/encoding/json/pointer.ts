@@ -1,5 +1,6 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { MAX_JSON_DEPTH } from '../codec/json-scan.js';
+import { spend } from './work-budget.js';
 
 /** A JSON pointer (RFC 6901). */
 export interface Pointer {
@@ -17,6 +18,7 @@ export function parsePointer(text: string): Pointer {
   for (let at = 0; at !== -1; at = text.indexOf('/', at + 1)) count++;
   // No value is nested deeper, and each operation pays for each step.
   if (count > MAX_JSON_DEPTH) throw refusal(text, `a JSON pointer of at most ${MAX_JSON_DEPTH} steps`);
+  spend(8 + 4 * count + text.length / 2);
   const steps = text.slice(1).split('/');
   return { text, steps: steps.map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~')) };
 }

@@ -3,6 +3,8 @@
 
 import { ABSENT_MEMBER } from './member-finder.js';
 import { Item, TextValue, type Container, type Draft, type UnchangedRun } from './draft.js';
+import { encodeShortAscii, SHORT_ASCII } from './short-ascii.js';
+import { spend } from './work-budget.js';
 
 const COMMA = Buffer.from(',');
 /** Most patches add less than this, so the result is not copied into a larger buffer. */
@@ -30,15 +32,16 @@ function write(draft: Draft, target: TextWriter): boolean {
   return target.copy(text.bytes, text.beforeSpace(end - 1), end);
 }
 
-function writeItem({ text, children, isArray }: Container, { child, name, draft }: Item, target: TextWriter): boolean {
-  if (name !== null && !target.copy(name.bytes, 0, name.bytes.length)) return false;
+function writeItem({ text, children, isArray }: Container, item: Item, target: TextWriter): boolean {
+  const { child, name, draft, digits } = item;
+  if (name !== null && !target.writeString(`${JSON.stringify(name)}:`)) return false;
   if (child !== ABSENT_MEMBER) {
     // An existing child keeps the white space before it, and a member also keeps the text of its name.
     const entry = children[child]!;
     const value = isArray ? entry : entry + 1;
     if (!target.copy(text.bytes, text.beforeSpace(text.start(entry)), text.start(value))) return false;
   }
-  return write(draft, target);
+  return digits === null ? write(draft, target) : target.writeString(digits);
 }
 
 function writeRun({ text, children, isArray }: Container, { first, end }: UnchangedRun, target: TextWriter): boolean {
@@ -79,8 +82,17 @@ export class TextWriter {
     return true;
   }
 
+  /** Works like `copy`. */
+  writeString(text: string): boolean {
+    const length = encodeShortAscii(text);
+    if (length !== -1) return this.copy(SHORT_ASCII, 0, length);
+    const bytes = Buffer.from(text);
+    return this.copy(bytes, 0, bytes.length);
+  }
+
   /** Returns the text, or null if it has exceeded the limit. */
   written(): Uint8Array | null {
+    spend(this.#length / 64);
     return this.#isFull ? null : this.#bytes.subarray(0, this.#length);
   }
 }

@@ -3,6 +3,7 @@ import type { IndexUpkeep, State } from '../../../src/database/commands/state.js
 const NO_INDEXES: IndexUpkeep = {
   rowCount: 0,
   maxRows: 0,
+  isOverBudget: false,
   change: () => undefined,
   dropped: () => undefined,
   leaveOutAfter: () => undefined,

@@ -118,7 +118,7 @@ test('patches in a transaction are limited by what they read and write, not only
   await world.start();
   const [node] = world.nodes;
   const [key] = world.keysApart(1);
-  await world.run(put(world.serviceOf(node!), key!, JSON.stringify(['x'.repeat(1000)])));
+  await world.run(put(world.serviceOf(node!), key!, `[[${'1,'.repeat(499)}1]]`));
   // Each patch lets the value grow to eight times its size and makes it small again, three times over.
   const grow = Array.from({ length: 3 }, () => ({ op: 'copy', from: '', path: '/-' }));
   const round = [...grow, { op: 'remove', path: '/3' }, { op: 'remove', path: '/2' }, { op: 'remove', path: '/1' }];
@@ -132,7 +132,7 @@ test('patches in a transaction are limited by what they read and write, not only
     world.run(write(world.serviceOf(node!), { kind: 'txn', compares: [], success, failure: [] }));
   answered(await run(patches(2)));
   const refused = await run(patches(1000));
-  assert.match((refused as CairnError).message, /the transaction patches more than/);
+  assert.match((refused as CairnError).message, /needs more than \d+ steps of work/);
   world.cluster.stopAll();
 });
 

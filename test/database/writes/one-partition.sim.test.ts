@@ -56,6 +56,23 @@ test('a batch and a transaction may change more than 20,000 index rows', async (
   assert.equal(indexes.stats.rowsWritten, 50_000);
 });
 
+test('a batch whose indexes need too much work is split, unless its keys have one hash tag', async (t) => {
+  const sim = await started(t);
+  const { indexes } = sim.node;
+  for (const name of 'abcdefgh') {
+    await sim.run(indexes.create(name, { prefix: 'k', fields: ['bits[]', name] }));
+    while ((await sim.run(indexes.get(name))).readyPartitions === 0) await sim.machine.scheduler.runFor(20);
+  }
+  const value = JSON.stringify({ bits: times(100_000, (i) => i & 1) });
+  const puts = (prefix: string): BatchOperation[] => times(8, (i) => putOperation(1, `${prefix}${i}`, value));
+  assert.deepEqual(await batchCodes(sim, puts('k{tag}')), ['too_large']);
+  assert.equal(await txnCode(sim, puts('k')), 'too_large');
+  assert.equal(indexes.stats.rowsWritten, 0);
+  const results = await sim.run(batch(sim.node.service, puts('k')));
+  assert.ok(results.every(({ code }) => code === 'ok'));
+  assert.equal(indexes.stats.rowsWritten, 8 * 8 * 2);
+});
+
 test('a transaction whose index rows exceed an entry is rejected, and changes nothing', async (t) => {
   const sim = await started(t);
   const { indexes } = sim.node;

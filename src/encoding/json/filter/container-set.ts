@@ -1,6 +1,7 @@
 import { nameKey } from '../../../base/chosen-names.js';
 import { canonicalText, fingerprintOf } from '../equal.js';
 import { JsonText } from '../json-text.js';
+import { spend } from '../work-budget.js';
 
 /** The objects and arrays among the operands of an equality. It compares them as `$addToSet` does. */
 export class ContainerSet {
@@ -17,6 +18,7 @@ export class ContainerSet {
 
   /** Whether the value at a span equals an operand. The fingerprint spares most values the costly canonical text. */
   has(bytes: Uint8Array, start: number, end: number): boolean {
+    spend(4);
     const text = new JsonText(bytes.subarray(start, end));
     return this.#fingerprints.has(fingerprintOf(text, 0)) && this.#texts.has(nameKey(canonicalText(text, 0)));
   }

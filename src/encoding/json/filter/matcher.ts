@@ -21,6 +21,7 @@ import { cachedViewOf } from './skip.js';
 import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
 import { compareAsText, kindAt, Rank, rankAt } from './values.js';
+import { spend } from '../work-budget.js';
 
 /** The limit for all patterns of a filter in one value. A value above 1 MiB gets this limit for each MiB. */
 export const MAX_REGEX_STEPS = 1_500_000;
@@ -85,6 +86,7 @@ export class Matcher {
 
   /** Works like `matches`, within what is left of the limits. */
   matchesPart(bytes: Uint8Array, start: number, end: number): boolean {
+    spend(1 + (end - start) / 64);
     if (this.#required?.mayBeIn(bytes, cachedViewOf(bytes), start, end) === false) return false;
     this.#reader.read(bytes, start, end);
     return this.#test();
@@ -97,20 +99,23 @@ export class Matcher {
   }
 
   /** Charges the worst-case cost of a condition before it is evaluated. */
-  #spend(values: PathValues, comparisonsEach: number): void {
+  #charge(values: PathValues, comparisonsEach: number): void {
     const { count } = values;
     const bytes = count === 0 ? 0 : values.end(count - 1) - values.start(0);
     this.#comparisonsLeft -= 1 + comparisonsEach * count + ((bytes / BYTES_PER_COMPARISON) | 0);
+    spend(1 + comparisonsEach * (count + bytes / 16));
     if (this.#comparisonsLeft < 0) throw tooManyComparisons();
   }
 
   #compile(filter: FilterNode, leaf: (condition: Condition) => Test): Test {
+    spend(96);
     switch (filter.op) {
       case '$and':
       case '$or': {
         const tests = filter.children.map((child) => this.#compile(child, leaf));
         const decisive = filter.op === '$or';
         return () => {
+          spend(tests.length / 4);
           for (let i = 0; i < tests.length; i++) if (tests[i]!() === decisive) return decisive;
           return !decisive;
         };
@@ -133,7 +138,7 @@ export class Matcher {
       case '$elemMatch': {
         const fits = condition.of === 'values' ? this.#element(condition.filter) : this.#object(condition.filter);
         return () => {
-          this.#spend(values, 1);
+          this.#charge(values, 1);
           return hasElement(values, fits);
         };
       }
@@ -143,7 +148,7 @@ export class Matcher {
         const fitsArrays = operandsOf(condition).some((operand) => isContainer(operand) && operand.json[0] === '[');
         const comparisonsEach = comparisonsOf(condition);
         return () => {
-          this.#spend(values, comparisonsEach);
+          this.#charge(values, comparisonsEach);
           for (let i = 0; i < values.count; i++) if (fits(values.bytes, values.start(i), values.end(i))) return true;
           return (fitsMissing && values.isMissing) || (fitsArrays && hasArray(values, fits));
         };
@@ -161,7 +166,7 @@ export class Matcher {
         return this.#condition(condition, values);
       const fits = this.#valueTest(condition);
       return () => {
-        this.#spend(values, comparisonsOf(condition));
+        this.#charge(values, comparisonsOf(condition));
         return values.endsInArray ? hasArray(values, fits) : fits(values.bytes, values.start(0), values.end(0));
       };
     });
@@ -199,6 +204,7 @@ export class Matcher {
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.string) return false;
       const { isMatch, steps } = regex.search(bytes, start, end, this.#regexStepsLeft);
+      spend(steps);
       if (isMatch === null) throw tooManySteps(condition.pattern);
       this.#regexStepsLeft -= steps;
       return isMatch;
@@ -231,17 +237,20 @@ function requiredString(filter: FilterNode): StringSearch | null {
 }
 
 function hasArrayOfSize(values: PathValues, size: number): boolean {
+  spend(values.arrayCount / 16);
   for (let array = 0; array < values.arrayCount; array++) if (values.arraySize(array) === size) return true;
   return false;
 }
 
 function hasArray(values: PathValues, fits: SpanTest): boolean {
+  spend(values.arrayCount);
   for (let array = 0; array < values.arrayCount; array++)
     if (fits(values.bytes, values.arrayStart(array), values.arrayEnd(array))) return true;
   return false;
 }
 
 function hasElement(values: PathValues, fits: SpanTest): boolean {
+  spend(values.arrayCount / 8);
   for (let array = 0; array < values.arrayCount; array++) {
     const first = values.firstElement(array);
     for (let i = first; i < first + values.arraySize(array); i++)
@@ -260,6 +269,7 @@ function comparison(op: Comparison, operand: Operand, ordersTimes: boolean): Spa
   if (timeOrder !== null) {
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== rank) return false;
+      spend(2);
       const order = timeOrder(bytes, start, end);
       return order < 0 ? ifLess : order > 0 ? ifGreater : ifEqual;
     };
@@ -280,16 +290,26 @@ function comparison(op: Comparison, operand: Operand, ordersTimes: boolean): Spa
   };
 }
 
-/** A binary search among the operands. */
+/** A binary search among the operands. Numbers are read only once, because a number may have thousands of digits. */
 function isAmong(operands: readonly Operand[]): SpanTest {
   const texts = operands.map((operand) => Buffer.from(operandText(operand)));
-  texts.sort((a, b) => compareAsText(a, 0, a.length, b, 0, b.length));
+  spend(16 * texts.length);
+  const numbers = texts
+    .filter((text) => rankAt(text, 0) === Rank.number)
+    .map((text) => new NumberParts().read(text, 0, text.length))
+    .sort((a, b) => a.compare(b));
+  const others = texts
+    .filter((text) => rankAt(text, 0) !== Rank.number)
+    .sort((a, b) => compareAsText(a, 0, a.length, b, 0, b.length));
   return (bytes, start, end) => {
+    const number = rankAt(bytes, start) === Rank.number ? FOUND.read(bytes, start, end) : null;
     let low = 0;
-    let high = texts.length;
+    let high = number === null ? others.length : numbers.length;
     while (low < high) {
       const middle = (low + high) >> 1;
-      const order = compareAsText(bytes, start, end, texts[middle]!, 0, texts[middle]!.length);
+      const order =
+        number?.compare(numbers[middle]!) ??
+        compareAsText(bytes, start, end, others[middle]!, 0, others[middle]!.length);
       if (order === 0) return true;
       if (order < 0) high = middle;
       else low = middle + 1;

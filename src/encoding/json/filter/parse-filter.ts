@@ -4,11 +4,13 @@ import { safeIntegerOf } from '../decimal.js';
 import { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import { foreignSyntaxOf } from '../schema/foreign-syntax.js';
+import { unicodeClassCount } from '../schema/pattern.js';
 import { allOf, type FilterNode, type Operand } from './filter.js';
 import { foreignTimeOf } from './foreign-time.js';
 import { isJsonPath, jsonPathTo, parsePath, parseStoredPath, type Path } from './path.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
-import { compileRegex, MAX_REGEX_INSTRUCTIONS } from './regex.js';
+import { compileRegex, MAX_REGEX_INSTRUCTIONS, MAX_UNICODE_CLASSES } from './regex.js';
+import { spend } from '../work-budget.js';
 
 export const MAX_QUERY_BYTES = 64 * 1024;
 export const MAX_CONDITIONS = 100;
@@ -50,6 +52,7 @@ export function parseFilterText(text: string, isAccepted = false): FilterNode {
   const bytes = Buffer.from(text);
   if (bytes.length > MAX_QUERY_BYTES)
     throw queryTooLarge(where, `expected a filter of at most ${MAX_QUERY_BYTES} bytes, found ${bytes.length}`);
+  spend(32 + bytes.length / 8);
   try {
     validateJson(bytes, 0, bytes.length);
   } catch (error) {
@@ -70,6 +73,7 @@ export class FilterParser {
   #conditions = 0;
   #pathBytes = 0;
   #instructions = 0;
+  #unicodeClasses = 0;
 
   constructor(text: JsonText, isAccepted: boolean) {
     this.#text = text;
@@ -178,6 +182,11 @@ export class FilterParser {
     if (!this.#text.isString(value)) throw this.#unexpected(value, where, 'a regular expression as a string');
     const pattern = this.#text.string(value);
     this.#refuse(where, foreignSyntaxOf(pattern));
+    this.#unicodeClasses += unicodeClassCount(pattern);
+    if (this.#unicodeClasses > MAX_UNICODE_CLASSES && !this.#isAccepted) {
+      const expected = `expected at most ${MAX_UNICODE_CLASSES} Unicode classes such as \\p{L} in all patterns`;
+      throw queryTooLarge(where, `${expected}. Repeat a class with + or a count`);
+    }
     this.#instructions += compileRegex(pattern, where).instructions;
     if (this.#instructions > MAX_REGEX_INSTRUCTIONS) {
       const problem =
@@ -209,6 +218,7 @@ export class FilterParser {
   /** Outside of `$eq`, an operand must not have a name that is an operator, or empty, which is what a shell leaves of one. */
   #plainOperand(value: number, where: string): Operand {
     const text = this.#text;
+    spend(8 * (text.next(value) - value));
     let mistake: string | undefined;
     for (let inner = value; inner < text.next(value) && mistake === undefined; inner++) {
       const names = text.isObject(inner) ? Array.from(text.children(inner), (name) => text.string(name)) : [];
@@ -227,6 +237,7 @@ export class FilterParser {
     const members: Member[] = [];
     for (const child of this.#text.children(object)) {
       const name = this.#text.string(child);
+      spend(16 + name.length / 2);
       const member = { name, value: child + 1, where: where + pointerTo([name]) };
       if (members.length > MAX_CONDITIONS) throw tooManyConditions(member.where);
       if (members.some((other) => other.name === name)) {

@@ -13,6 +13,7 @@ import { PathValues } from './path-values.js';
 import type { Path } from './path.js';
 import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.js';
 import { bytesOfString, unescapeInto } from './strings.js';
+import { spend } from '../work-budget.js';
 
 const QUOTE = 0x22;
 const COLON = 0x3a;
@@ -40,8 +41,8 @@ class Step {
   readonly further: PathValues[] = [];
   /** The part of `further` that continues with a name that is no numeral, and therefore enters every object of an array. */
   readonly furtherByName: PathValues[] = [];
-  /** Whether the object that is being read had this member already. */
-  isSeen = false;
+  /** The number of the last object that had this member. Unlike a flag, it needs no reset after a read that has thrown. */
+  seenIn = 0;
   /** Has bit n if the name of a child has n bytes, modulo 32. */
   childLengths = 0;
 
@@ -76,6 +77,7 @@ export class PathReader {
   /** Room for a name without its escapes, if it is no longer than the longest step. */
   #name = new Uint8Array(4);
   readonly #hasNumerals: boolean;
+  #objects = 0;
 
   /** Without numerals, a name of digits is like any other name. Indexes from before cluster version 22 read so. */
   constructor(hasNumerals = true) {
@@ -84,6 +86,7 @@ export class PathReader {
 
   /** Each `read` refills the returned object. Equal paths share one object. */
   add(path: Pick<Path, 'steps'>): PathValues {
+    spend(32 * (1 + path.steps.length));
     const way: Step[] = [];
     let step = this.#root;
     for (const next of path.steps) {
@@ -106,6 +109,7 @@ export class PathReader {
   read(bytes: Uint8Array, start: number, end: number, words?: DataView): void {
     const all = this.#all;
     if (all.length === 0) return;
+    spend(1 + all.length / 8 + (end - start) / 32);
     for (let i = 0; i < all.length; i++) all[i]!.reset(bytes);
     this.#value(this.#root, bytes, words ?? cachedViewOf(bytes), skipSpace(bytes, start, end), end);
   }
@@ -173,6 +177,7 @@ export class PathReader {
       size++;
       at = skipComma(bytes, after, end);
     }
+    spend(1 + size / 2 + step.further.length / 4);
     if (size === 0 || objects < size) for (let i = 0; i < furtherByName.length; i++) furtherByName[i]!.noteGap(start);
     for (let i = selected; i < elements.length; i++) noteMissing(elements[i]!.step, start);
     for (let i = 0; i < numerals.length; i++) {
@@ -185,8 +190,11 @@ export class PathReader {
   }
 
   #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number, isElement: boolean): number {
+    spend(1 + step.further.length / 8);
+    const object = ++this.#objects;
     let at = skipMembers(bytes, words, start + 1, end, step.childLengths);
     while (at < end && bytes[at] === QUOTE) {
+      spend(0.5 + step.further.length / 8);
       const name = at + 1;
       at = quoteOrBackslash(bytes, words, name, end);
       let child: Step | null;
@@ -194,14 +202,15 @@ export class PathReader {
         child = step.child(bytes, name, at - name);
       } else {
         at = skipString(bytes, words, name - 1, end) - 1;
+        spend(1);
         child = step.child(this.#name, 0, unescapeInto(bytes, name, at, this.#name, this.#name.length - 3));
       }
       at = skipSpace(bytes, (bytes[at + 1] === COLON ? at + 1 : skipSpace(bytes, at + 1, end)) + 1, end);
       if (child === null) {
         at = skipValue(bytes, words, at, end);
       } else {
-        if (child.isSeen) forget(child, start);
-        child.isSeen = true;
+        if (child.seenIn === object) forget(child, start);
+        child.seenIn = object;
         at = this.#value(child, bytes, words, at, end);
       }
       at = skipMembers(bytes, words, at, end, step.childLengths);
@@ -209,12 +218,11 @@ export class PathReader {
     for (let i = 0; i < step.children.length; i++) {
       const child = step.children[i]!;
       if (!isElement || child.position < 0) {
-        if (!child.isSeen) noteMissing(child, start);
-      } else if (child.isSeen) {
+        if (child.seenIn !== object) noteMissing(child, start);
+      } else if (child.seenIn === object) {
         child.holders++;
         child.lastHolder = start;
       }
-      child.isSeen = false;
     }
     return at + 1;
   }

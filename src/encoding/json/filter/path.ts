@@ -3,6 +3,7 @@ import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
 import { arrayIndex, parsePointer, pointerTo, shortened } from '../pointer.js';
 import { spellingRemedyOf } from '../../text/path-spelling.js';
 import { invalidQuery } from './refusal.js';
+import { spend } from '../work-budget.js';
 
 /** A number is a position in an array. A string names a member, and its digits are also a position where it meets an array. */
 export type PathStep = string | number;
@@ -22,6 +23,7 @@ export interface Path {
 
 /** Takes `address.city`, `/address/city`, `$.loc[0]`, or `''` for the whole value. Throws `invalid_query`. */
 export function parsePath(text: string, where: string): Path {
+  spend(56 + text.length);
   const path = parseStoredPath(text, where);
   const remedy = spellingRemedyOf(text);
   if (remedy === null) return path;

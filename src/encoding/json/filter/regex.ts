@@ -2,15 +2,18 @@ import { equalRanges } from '../../../base/bytes.js';
 import { nameKey } from '../../../base/chosen-names.js';
 import { errorOrThrow } from '../../../base/errors.js';
 import type { Search } from '../schema/metered-dfa.js';
-import { Pattern } from '../schema/pattern.js';
+import { chargedPattern, Pattern } from '../schema/pattern.js';
 import { invalidQuery, queryTooLarge } from './refusal.js';
 import { hasEscapes, unescapeInto } from './strings.js';
 import { stringAt } from './values.js';
+import { spend } from '../work-budget.js';
 
 /** The limit for all patterns of a filter. It takes some 15 ms to compile 1,000 instructions. */
 export const MAX_REGEX_INSTRUCTIONS = 2000;
 /** A request is parsed once and compiled on each thread, and clients repeat their patterns. */
 const MAX_CACHED_PATTERNS = 32;
+/** Each takes some 0.3 ms to compile, and more if one class in brackets has thousands. */
+export const MAX_UNICODE_CLASSES = 100;
 /** A match without a DFA can take several times its estimate, and filters run on the main thread. */
 const FALLBACK_WEIGHT = 5;
 /** In longer strings `Buffer.indexOf` is worth its call. */
@@ -32,9 +35,10 @@ const cache = new Map<string, Regex>();
 
 /** Throws `invalid_query` for a pattern that RE2 can't run, and `too_large`. */
 export function compileRegex(source: string, where: string): Regex {
+  spend(16 + source.length);
   const literal = source.isWellFormed() ? LITERAL.exec(source) : null;
   if (literal !== null) return new Literal(literal[2]!.replace(/\\(.)/g, '$1'), literal[1] !== '', literal[3] !== '');
-  const regex = cache.get(nameKey(source)) ?? compilePattern(source, where);
+  const regex = chargedPattern(source, () => cache.get(nameKey(source)) ?? compilePattern(source, where));
   cache.delete(nameKey(source));
   cache.set(nameKey(source), regex);
   if (cache.size > MAX_CACHED_PATTERNS) cache.delete(cache.keys().next().value!);
@@ -96,6 +100,7 @@ class Literal implements Regex {
     const length = end - start - 2;
     // With `^`, decoding one byte more than the literal is enough to tell whether the string ends there.
     const needed = this.#isAtStart ? Math.min(length, this.#text.length + 1) : length;
+    spend(needed / 8);
     if (!hasEscapes(bytes, start + 1, start + 1 + needed)) return this.#isIn(bytes, start + 1, end - 1);
     const characters = needed <= MAX_SHORT_STRING_BYTES ? this.#short : new Uint8Array(needed + 3);
     return this.#isIn(characters, 0, unescapeInto(bytes, start + 1, end - 1, characters, needed));
@@ -109,6 +114,7 @@ class Literal implements Regex {
     if (this.#isAtEnd) return equalRanges(text, 0, bytes, last, text.length);
     if (end - start > MAX_SHORT_STRING_BYTES)
       return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).includes(text);
+    spend(((last - start) * text.length) / 32);
     for (let at = start; at <= last; at++) if (equalRanges(text, 0, bytes, at, text.length)) return true;
     return false;
   }

@@ -2,6 +2,8 @@
 // returns the one after it. Most bytes are in strings, and these are read four at a time. Long strings and long
 // arrays of numbers are left to the native search of `Buffer`, which is ten times as fast but costs a call.
 
+import { spend } from '../work-budget.js';
+
 const SPACE = 0x20;
 const QUOTE = 0x22;
 const COMMA = 0x2c;
@@ -76,6 +78,7 @@ export function skipMembers(bytes: Uint8Array, words: DataView, start: number, e
     while (at < end && bytes[at] !== QUOTE && bytes[at] !== CLOSE_BRACE) at++;
     if (at >= end || bytes[at] !== QUOTE) return at;
     const stop = quoteOrBackslash(bytes, words, at + 1, end);
+    spend(0.25);
     if (bytes[stop] !== QUOTE || (lengths & (1 << (stop - at - 1))) !== 0) return at;
     at = stop + 2;
     while (at < end && (bytes[at]! <= SPACE || bytes[at] === COLON)) at++;
@@ -102,6 +105,7 @@ export function skipString(bytes: Uint8Array, words: DataView, start: number, en
     at = quoteOrBackslash(bytes, words, at, stop);
     if (at === stop) at = nextQuote(bytes, at, end);
     if (at >= end || bytes[at] === QUOTE) return at + 1;
+    spend(0.5);
   }
 }
 
@@ -128,7 +132,7 @@ export function skipContainer(bytes: Uint8Array, words: DataView, start: number,
   const mask = bytes[start] === OPEN_BRACKET ? ~0 : BRACES_TO_BRACKETS;
   let depth = 0;
   let quotes = 0;
-  for (let at = start; at < end;) {
+  for (let at = start, stops = 1; at < end; stops++) {
     const byte = bytes[at++]!;
     if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) {
       // A string with one escape or bracket often has many. An escaped character is passed like an opening quote.
@@ -136,7 +140,10 @@ export function skipContainer(bytes: Uint8Array, words: DataView, start: number,
       quotes = 0;
     } else {
       depth += (byte | TO_BRACE) === OPEN_BRACE ? 1 : -1;
-      if (depth === 0) return at;
+      if (depth === 0) {
+        spend(stops / 2);
+        return at;
+      }
       if (byte === OPEN_BRACKET && mayBeginNumber(bytes[at]!)) at = skipNumbers(bytes, words, at, end);
     }
     for (; at + 4 <= end; at += 4) {

@@ -3,11 +3,30 @@ import type { RE2JS } from 're2js';
 import { nameKey } from '../../../base/chosen-names.js';
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { shortened } from '../pointer.js';
+import { spend } from '../work-budget.js';
 import { searchByDfa, type Search } from './metered-dfa.js';
 import { translatePattern } from './translate-pattern.js';
 
 /** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
 const MAX_INSTRUCTIONS = 5000;
+
+/** The work of compiling a pattern. A Unicode class such as `\p{L}` is one instruction, but has hundreds of ranges. */
+const STEPS_PER_PATTERN = 1000;
+const STEPS_PER_CHARACTER = 100;
+const STEPS_PER_UNICODE_CLASS = 8000;
+const STEPS_PER_INSTRUCTION = 100;
+
+export function unicodeClassCount(source: string): number {
+  return source.match(/\\p/gi)?.length ?? 0;
+}
+
+/** Charges the work of `compile` even if that finds the pattern in a cache, so that a retry gets the same verdict. */
+export function chargedPattern<T extends { readonly instructions: number }>(source: string, compile: () => T): T {
+  spend(STEPS_PER_PATTERN + STEPS_PER_CHARACTER * source.length + STEPS_PER_UNICODE_CLASS * unicodeClassCount(source));
+  const pattern = compile();
+  spend(STEPS_PER_INSTRUCTION * pattern.instructions);
+  return pattern;
+}
 
 /** Loads RE2 lazily. Otherwise every thread would compile 260 kB at startup, though most nodes use no patterns. */
 function loadRe2(): typeof RE2JS {
@@ -23,7 +42,7 @@ export class Patterns {
   get(source: string): Pattern {
     const known = this.#known.get(nameKey(source));
     if (known !== undefined) return known;
-    const pattern = new Pattern(source);
+    const pattern = chargedPattern(source, () => new Pattern(source));
     this.#instructions += pattern.instructions;
     if (this.#instructions > MAX_INSTRUCTIONS) {
       const problem =

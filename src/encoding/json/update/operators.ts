@@ -2,15 +2,16 @@
 
 import { nameKey } from '../../../base/chosen-names.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { Container, Item, TextValue, type Draft, type UnchangedRun } from '../draft.js';
+import { MINUS, NINE, ZERO } from '../../codec/json-scan.js';
+import { Container, TextValue, type Draft } from '../draft.js';
 import { canonicalText, fingerprintOf } from '../equal.js';
 import { Matcher } from '../filter/matcher.js';
 import type { ElementFilter } from '../filter/parse-filter.js';
 import type { Path } from '../filter/path.js';
 import { compareValues, kindAt } from '../filter/values.js';
 import { JsonText } from '../json-text.js';
-import { ABSENT_MEMBER } from '../member-finder.js';
 import { pointerTo, shortened } from '../pointer.js';
+import { spend } from '../work-budget.js';
 
 /** One operator at one path. */
 export type Modifier = { readonly path: Path } & (
@@ -23,6 +24,8 @@ export type Modifier = { readonly path: Path } & (
 const INTEGER = /^-?\d+$/;
 /** Longer integers exceed 64 bits, and are refused before `BigInt` takes quadratic time to parse them. */
 const MAX_INTEGER_CHARS = 20;
+/** The sum of two such integers is exact as a double. */
+const MAX_SHORT_INTEGER_CHARS = 15;
 
 export function textValueOf(json: string): TextValue {
   return new TextValue(new JsonText(Buffer.from(json)), 0);
@@ -30,8 +33,8 @@ export function textValueOf(json: string): TextValue {
 
 const EMPTY_ARRAY = textValueOf('[]');
 
-/** Returns the new value at the modifier's path. `old` is null if there is none. Throws `patch_failed`. */
-export function modified(modifier: Modifier, old: TextValue | null): Draft {
+/** Returns the new value at the modifier's path, or the digits of a sum. `old` is null if there is none. Throws `patch_failed`. */
+export function modified(modifier: Modifier, old: TextValue | null): Draft | string {
   switch (modifier.op) {
     case '$set':
     case '$setOnInsert':
@@ -73,20 +76,39 @@ export function kindText({ text, value }: Draft): string {
   return kind === 'array' || kind === 'object' ? `an ${kind}` : `a ${kind}`;
 }
 
-function sum(modifier: Modifier, old: TextValue, amount: TextValue): TextValue {
+function sum(modifier: Modifier, old: TextValue, amount: TextValue): string {
   if (!old.text.isNumber(old.value)) throw updateFailed(modifier, `expected a number, found ${kindText(old)}`);
+  const short = shortIntegerOf(old) + shortIntegerOf(amount);
+  if (!Number.isNaN(short)) return String(short);
+  spend(24);
   const [a, b] = [old.text.source(old.value), amount.text.source(amount.value)];
   if (!INTEGER.test(a) || !INTEGER.test(b)) {
     const double = Number(a) + Number(b);
-    if (Number.isFinite(double)) return textValueOf(String(double));
+    if (Number.isFinite(double)) return String(double);
     throw updateFailed(modifier, 'the sum exceeds the range of a double');
   }
   const exact = Math.max(a.length, b.length) <= MAX_INTEGER_CHARS ? BigInt(a) + BigInt(b) : null;
-  if (exact !== null && BigInt.asIntN(64, exact) === exact) return textValueOf(String(exact));
+  if (exact !== null && BigInt.asIntN(64, exact) === exact) return String(exact);
   throw updateFailed(modifier, `${shortened(a)} + ${shortened(b)} exceeds the range of a signed 64-bit integer`);
 }
 
+/** Reads a counter without making a string. Returns NaN for a long integer, and for any other number. */
+function shortIntegerOf({ text, value }: TextValue): number {
+  const start = text.start(value);
+  const end = text.end(value);
+  if (end - start > MAX_SHORT_INTEGER_CHARS) return NaN;
+  const isNegative = text.bytes[start] === MINUS;
+  let integer = 0;
+  for (let at = isNegative ? start + 1 : start; at < end; at++) {
+    const byte = text.bytes[at]!;
+    if (byte < ZERO || byte > NINE) return NaN;
+    integer = 10 * integer + byte - ZERO;
+  }
+  return isNegative ? -integer : integer;
+}
+
 function order({ text: a, value: i }: TextValue, { text: b, value: j }: TextValue): number {
+  spend(4 + (a.end(i) - a.start(i) + b.end(j) - b.start(j)) / 8);
   return compareValues(a.bytes, a.start(i), a.end(i), b.bytes, b.start(j), b.end(j));
 }
 
@@ -101,15 +123,15 @@ function pushed(array: Container, values: readonly TextValue[], slice: number | 
   const length = stored + values.length;
   const first = slice !== null && slice < 0 ? Math.max(0, length + slice) : 0;
   const end = slice !== null && slice >= 0 ? Math.min(slice, length) : length;
-  array.pieces = first < Math.min(end, stored) ? [{ first, end: Math.min(end, stored) }] : [];
-  for (let i = Math.max(first, stored); i < end; i++) {
-    array.pieces.push(new Item(ABSENT_MEMBER, null, values[i - stored]!));
-  }
+  array.clear();
+  array.appendRun(first, Math.min(end, stored));
+  for (let i = Math.max(first, stored); i < end; i++) array.append(values[i - stored]!);
   return array;
 }
 
 /** Equal values have the same identity. It is costly, so the callers compare fingerprints first. */
 function identityOf(text: JsonText, value: number): string {
+  spend(4);
   return nameKey(canonicalText(text, value));
 }
 
@@ -146,13 +168,12 @@ function fits({ of, filter }: ElementFilter, { text, value }: Container): Elemen
 
 function without(array: Container, isPulled: ElementTest): Container {
   const { children } = array;
-  const kept: UnchangedRun[] = [];
+  array.clear();
   let first = 0;
   for (let end = 0; end <= children.length; end++) {
     if (end < children.length && !isPulled(children[end]!)) continue;
-    if (first < end) kept.push({ first, end });
+    array.appendRun(first, end);
     first = end + 1;
   }
-  array.pieces = kept;
   return array;
 }

@@ -11,6 +11,7 @@ import { parsePath, type Path } from '../filter/path.js';
 import type { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import type { Modifier } from './operators.js';
+import { spend } from '../work-budget.js';
 
 /** The limit for all operators of an update together. */
 export const MAX_UPDATE_PATHS = 1000;
@@ -61,8 +62,9 @@ class UpdateParser {
       if (!text.isObject(member + 1)) throw this.#unexpected(member + 1, `/${op}`, 'an object of paths');
       for (const name of text.children(member + 1)) {
         if (modifiers.length === MAX_UPDATE_PATHS) throw refusal('', `expected at most ${MAX_UPDATE_PATHS} paths`);
-        const where = shortened(pointerTo([op, text.string(name)]));
-        modifiers.push(this.#modifier(op, this.#path(text.string(name), where), name + 1, where));
+        const path = text.string(name);
+        const where = shortened(pointerTo([op, path]));
+        modifiers.push(this.#modifier(op, this.#path(path, where), name + 1, where));
       }
     }
     return modifiers;
@@ -124,7 +126,9 @@ class UpdateParser {
     if (each === undefined) throw refusal(where, '$slice needs $each, which may be []');
     if (!text.isArray(each + 1)) throw this.#unexpected(each + 1, `${where}/$each`, 'an array');
     this.#checkDepth(path.steps.length, each + 1, where);
-    const values = Array.from(text.children(each + 1), (element) => new TextValue(text, element));
+    const elements = text.children(each + 1);
+    spend(6 * elements.length);
+    const values = Array.from(elements, (element) => new TextValue(text, element));
     if (limit === undefined) return { values, slice: null };
     const slice = text.isNumber(limit + 1) ? safeIntegerOf(text.source(limit + 1)) : null;
     if (slice === null) throw this.#unexpected(limit + 1, `${where}/$slice`, 'a whole number');
@@ -158,6 +162,7 @@ function operatorOf(name: string): Operator {
 
 /** Returns false if the path equals an earlier path, or if one of the two leads into the other. */
 function addPath(paths: PathTree, { steps }: Path): boolean {
+  spend(24 * (steps.length - 1));
   let tree = paths;
   const names = steps.map((step) => nameKey(String(step)));
   for (const name of names.slice(0, -1)) {

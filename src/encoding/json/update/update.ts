@@ -3,11 +3,10 @@
 // stored value at its path, and their order does not matter.
 
 import { validateJson } from '../../codec/json-scan.js';
-import { Container, Item, newName, TextValue } from '../draft.js';
-import { conditionsOf } from '../filter/filter.js';
+import { Container, Item, TextValue } from '../draft.js';
 import type { PathStep } from '../filter/path.js';
 import { JsonText } from '../json-text.js';
-import { ABSENT_MEMBER, REPEATED } from '../member-finder.js';
+import { REPEATED } from '../member-finder.js';
 import { withinSizeLimit } from '../patched-value.js';
 import { arrayIndex, shortened } from '../pointer.js';
 import { writeDraft } from '../write.js';
@@ -25,9 +24,6 @@ const EMPTY_LIST = textValueOf('[]');
 
 /** An update that has been checked. */
 export class Update {
-  /** How many bytes the conditions of `$pull` may have read in the last `apply`. */
-  readBytes = 0;
-  readonly #conditions: number = 0;
   readonly #modifiers: readonly Modifier[];
   /** How deep the operators look into a value. */
   readonly #levels: number = 0;
@@ -38,8 +34,6 @@ export class Update {
     this.#modifiers = parseUpdate(new JsonText(update));
     for (const modifier of this.#modifiers) {
       this.#levels = Math.max(this.#levels, modifier.path.steps.length + levelsBelowPath(modifier));
-      if (modifier.op === '$pull' && modifier.condition)
-        this.#conditions += conditionsOf(modifier.condition.filter).length;
     }
   }
 
@@ -50,7 +44,6 @@ export class Update {
 
   /** Returns the new text of a JSON value, or of a key that an upsert creates (null). Throws `patch_failed` or `too_large`. */
   apply(target: Uint8Array | null, maxValueBytes: number): Uint8Array {
-    this.readBytes = this.#conditions * (target?.length ?? 0);
     const edit = new Edit(target === null ? EMPTY_OBJECT : new TextValue(new JsonText(target, this.#levels), 0));
     for (const modifier of this.#modifiers) {
       if (modifier.op !== '$setOnInsert' || target === null) edit.run(modifier);
@@ -70,13 +63,13 @@ class Edit {
   #paddingLeft = MAX_PADDING;
 
   constructor(value: TextValue) {
-    this.root = new Item(ABSENT_MEMBER, null, value);
+    this.root = new Item(value);
   }
 
   run(modifier: Modifier): void {
     const { op, path } = modifier;
     const creates = op !== '$unset' && op !== '$pull';
-    let [item, position] = [this.root, ABSENT_MEMBER];
+    let item = this.root;
     let parent: Container | null = null;
     for (const step of path.steps) {
       if (item.draft === MISSING) {
@@ -88,31 +81,31 @@ class Edit {
         if (op === '$unset') return;
         throw updateFailed(modifier, `${kindText(item.draft)} has no ${stepText(step)}`);
       }
-      position = reach(modifier, parent, String(step));
-      if (position === ABSENT_MEMBER) {
-        if (!creates) return;
-        position = this.#add(modifier, parent, String(step));
-      }
-      item = parent.item(position);
+      const child = reach(modifier, parent, String(step));
+      if (child === null && !creates) return;
+      item = child ?? this.#add(modifier, parent, String(step));
     }
     // No other path leads to this value or through it, so the value is still text.
     const old = item.draft === MISSING ? null : (item.draft as TextValue);
     if (old === null && !creates) return;
-    if (op !== '$unset') item.draft = modified(modifier, old);
-    else if (parent!.isArray) item.draft = NULL;
-    else parent!.pieces.splice(position, 1);
+    if (op !== '$unset') {
+      const result = modified(modifier, old);
+      if (typeof result === 'string') item.digits = result;
+      else item.draft = result;
+    } else if (parent!.isArray) item.draft = NULL;
+    else parent!.remove(item);
   }
 
-  /** Adds a missing member or element, and returns its position among the pieces. */
-  #add(modifier: Modifier, parent: Container, step: string): number {
-    if (!parent.isArray) return parent.pieces.push(new Item(ABSENT_MEMBER, newName(step), MISSING)) - 1;
+  /** Adds a missing member or element. */
+  #add(modifier: Modifier, parent: Container, step: string): Item {
+    if (!parent.isArray) return parent.append(MISSING, step);
     const padding = Number(step) - parent.length;
     this.#paddingLeft -= padding;
     if (this.#paddingLeft < 0) {
       throw updateFailed(modifier, `the update would fill the gaps in arrays with more than ${MAX_PADDING} nulls`);
     }
-    for (let i = 0; i <= padding; i++) parent.pieces.push(new Item(ABSENT_MEMBER, null, MISSING));
-    return parent.pieces.length - 1;
+    for (let i = 0; i < padding; i++) parent.append(MISSING);
+    return parent.append(MISSING);
   }
 }
 
@@ -127,12 +120,12 @@ function opened(item: Item, step: PathStep): Container | null {
   return item.draft;
 }
 
-function reach(modifier: Modifier, parent: Container, step: string): number {
-  const position = parent.reach(step);
-  if (position === REPEATED) {
+function reach(modifier: Modifier, parent: Container, step: string): Item | null {
+  const item = parent.reach(step);
+  if (item === REPEATED) {
     throw updateFailed(modifier, `the stored object repeats the ${stepText(step)}; replace the whole object`);
   }
-  return position;
+  return item;
 }
 
 function stepText(step: PathStep): string {
