@@ -80,6 +80,7 @@ const SUPERVISOR_MS = 300;
 const REOPEN_POLL_MS = 1;
 /** The errors with which a node may reject its damaged log: a vote is lost, or may be lost. */
 const LOST_VOTE = /a vote is lost|expected a valid record|all that its only voter has written/;
+const LOST_END = /newest segment of the write-ahead log/;
 
 /**
  * The errors for a node with a new disk whose old member has not been removed yet. After a power loss, the old member
@@ -453,7 +454,7 @@ export class SimCluster {
       executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
       logWriter: logWriterOf(host),
       access: { maxAgeMs: this.authMaxAgeMs },
-      logger: SILENT_LOGGER,
+      logger: { ...SILENT_LOGGER, error: (_fields, message) => this.#checkAlarm(host, message) },
       about: () => ({ version: '0', startedAtMs: 0, httpLibrary: '' }),
       ...(this.backups && { backups: this.backups(machine) }),
       ...(feeds && { feeds }),
@@ -723,6 +724,12 @@ export class SimCluster {
       host.flipped = null;
     }
     this.#startSoon(host);
+  }
+
+  /** The other nodes repair a member, so no other check would notice a false alarm. */
+  #checkAlarm({ name }: Host, message: string): void {
+    if (this.hasForgotten || !LOST_END.test(message)) return;
+    this.#scheduler.fail(new Error(`rule lost-end-is-damage: no disk has lost data, but ${name} logs: ${message}`));
   }
 
   #endedHanging(host: Host, machine: SimMachine): void {

@@ -34,6 +34,8 @@ const VERSIONS = {
     'array-positions',
     /** An operand of a filter may be an object or an array. An earlier node could not read such a filter. */
     'container-operands',
+    /** A start keeps the sector after the log's last record. An earlier start may truncate it, which looks like a loss. */
+    'kept-log-end',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -8,6 +8,7 @@ import { temporaryDirectory } from '../integration/data-directory.js';
 import { NoBuildError } from '../../bench/runner/commit-build.js';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData, checkState } from './check-data.js';
+import { cutLogAcrossUpgrade } from './cut-log.js';
 import { checkFixture, fixturesOf } from './fixtures.js';
 import { forgetNode } from './forgotten-node.js';
 import { mirrorAcrossBuilds, replaceStandby } from './mirrors.js';
@@ -86,6 +87,7 @@ describe('releases', { concurrency: 4 }, () => {
   }
   for (const old of built.filter(({ name }) => name === '0.12.0')) {
     test(`the indexes of ${old.name} are converted to order times as instants`, (t) => convertIndexesOfTimes(t, old));
+    test(`a truncated log segment is damage once ${old.name} cannot return`, (t) => cutLogAcrossUpgrade(t, old));
     test(`the updates of a client of ${old.name} work during an upgrade`, (t) => updateDuringUpgrade(t, old));
     test(`an update with a run id of ${old.name} changes each key once`, (t) => continueUpdateAcrossUpgrade(t, old));
   }

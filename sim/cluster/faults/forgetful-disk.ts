@@ -1,3 +1,5 @@
+import { readFileSync } from '../../../src/ports/file-io.js';
+import { looksBegun, RECORD_ALIGNMENT_BYTES, recordSegment } from '../../../src/storage/log/format.js';
 import type { SimDisk } from '../../ports/sim-disk.js';
 import type { Prng } from '../../prng.js';
 import type { Host } from '../host.js';
@@ -30,8 +32,8 @@ async function areSoonKnown(cluster: SimCluster, promises: Promises): Promise<bo
 
 /**
  * Damages the last record of a log while its node is down. This looks like a write that a crash
- * tore. So the node has lost what it acknowledged last, and can't know it. Or the whole newest segment is deleted,
- * which the node notices (rule lost-end-is-damage).
+ * tore. So the node has lost what it acknowledged last, and can't know it. Or the newest segment is deleted or
+ * cut short, which the node notices (rule lost-end-is-damage).
  */
 export const loseTail: Inflict = (cluster, prng) => {
   const host = forgetful(cluster, prng);
@@ -43,10 +45,13 @@ export const loseTail: Inflict = (cluster, prng) => {
     const isHarmless = await areSoonKnown(cluster, promises);
     // Another fault may have restarted the node.
     if (isHarmless && host.machine === machine && host.isDown) {
-      const isDeleted = prng.chance(0.5) && host.flipped === null && deleteNewestSegment(machine.disk);
-      if (isDeleted || FlippedRecord.in(machine.disk, prng, 'tail') !== null) {
+      const isNoticed =
+        prng.chance(0.5) &&
+        host.flipped === null &&
+        (prng.chance(0.5) ? deleteNewestSegment(machine.disk) : cutNewestSegment(machine.disk, prng.unit()));
+      if (isNoticed || FlippedRecord.in(machine.disk, prng, 'tail') !== null) {
         cluster.forgot(promises);
-        cluster.reached.count(isDeleted ? 'logs that lost their newest segment' : 'logs that lost their tail');
+        cluster.reached.count(isNoticed ? 'logs that lost their newest segment' : 'logs that lost their tail');
       }
     }
     await restart(cluster, host);
@@ -55,11 +60,33 @@ export const loseTail: Inflict = (cluster, prng) => {
 
 /** Returns false if the marker lags. */
 export function deleteNewestSegment(disk: SimDisk): boolean {
-  const segments = disk.paths().filter((path) => path.endsWith('.log'));
-  const newest = segments.toSorted().at(-1)!;
+  const newest = newestSegment(disk);
   if (!disk.blocking.exists(newest.replace(/log$/, 'newest'))) return false;
   disk.blocking.remove(newest);
   return true;
+}
+
+/** Keeps about this share of the records. The size is odd, so the node notices the cut at every cluster version. */
+export function cutNewestSegment(disk: SimDisk, share: number): boolean {
+  const newest = newestSegment(disk);
+  const bytes = readFileSync(disk.blocking, newest);
+  let lastRecordAt = 0;
+  for (let at = 0; at < bytes.length; at += RECORD_ALIGNMENT_BYTES) {
+    if (looksBegun(bytes, at, recordSegment(bytes, 0))) lastRecordAt = at;
+  }
+  if (lastRecordAt > 0) cutFile(disk, newest, (share * lastRecordAt) | 1);
+  return lastRecordAt > 0;
+}
+
+export function cutFile(disk: SimDisk, path: string, sizeBytes: number): void {
+  const file = disk.blocking.open(path, 'write');
+  file.truncate(sizeBytes);
+  file.sync();
+  file.close();
+}
+
+export function newestSegment(disk: SimDisk): string {
+  return disk.paths().findLast((path) => path.endsWith('.log'))!;
 }
 
 /** Rolls a machine's disk back to an earlier state, like restoring the snapshot of a virtual machine. */

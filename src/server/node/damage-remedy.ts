@@ -8,6 +8,7 @@ export function withRemedy(error: unknown, dataDir: string, mayHaveReplicas = tr
     : 'No other node has this data, so';
   const salvage = `cairn salvage --data-dir ${dataDir} TARGET`;
   return error.withRemedy(
-    `The data directory is damaged. ${others} restore a backup, or save the readable data with \`${salvage}\``,
+    'The data directory is damaged. If it is a copy that was interrupted, copy all files again. ' +
+      `${others} restore a backup, or save the readable data with \`${salvage}\``,
   );
 }

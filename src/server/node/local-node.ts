@@ -3,6 +3,7 @@ import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { partitionLimitFactor } from '../../base/placement.js';
 import type { Revision } from '../../base/times.js';
+import { FEATURE_VERSIONS } from '../../base/versions.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import { Engine } from '../../storage/engine/engine.js';
 import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
@@ -79,8 +80,8 @@ const START_REVIEW_MS = 1000;
 /** The time for a reopening, and for the requests that have waited for it. */
 const REOPENING_MS = 4000;
 const LOST_END =
-  'the newest segment of the write-ahead log is missing, so this node waits until the other nodes have repaired it. ' +
-  'If most nodes lack theirs, stop all nodes, and accept the loss with `cairn salvage` or restore a backup';
+  'the newest segment of the write-ahead log is missing or cut short, so this node waits until the other nodes have ' +
+  'repaired it. If most nodes lack theirs, stop all nodes, and accept the loss with `cairn salvage` or restore a backup';
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
 export const MAX_ENTRY_BYTES: number = 17 << 20;
@@ -376,6 +377,7 @@ function openLog(
       ...(options.keys && { keys: options.keys }),
       writer: options.logWriter,
       closedLogEnd: options.closedLogEnd,
+      allowsRollback: identity.format < FEATURE_VERSIONS['kept-log-end'],
       expectedLogId: identity.logId === '' ? null : Buffer.from(identity.logId, 'hex'),
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
       segmentBytes: logSegmentSizeBytes,

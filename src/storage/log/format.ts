@@ -26,6 +26,8 @@ const AT_DURABLE_OFFSET = 32;
 const AT_CLOCK_BOUND = 40;
 export const RECORD_HEADER_BYTES = 48;
 
+/** A segment header has no items, and its body cannot grow: releases up to 0.12.0 read exactly its present length. */
+const AT_FILE_SECTORS = AT_ITEM_COUNT;
 const AT_FORMAT_VERSION = RECORD_HEADER_BYTES;
 const AT_KEY_ID = RECORD_HEADER_BYTES + 4;
 const AT_LOG_ID = RECORD_HEADER_BYTES + 8;
@@ -163,14 +165,16 @@ export interface SegmentHeader {
   /** Where the previous segment's last valid record ends; everything below it is durable. 0 without a previous one. */
   readonly previousEnd: number;
   readonly clockBound: number;
+  /** The size of the file when it became this segment, or 0 if the header does not state it. */
+  readonly fileBytes: number;
 }
 
-/** Writes a segment header without its checksum: `finishRecord(bytes, at, 0, 0)` adds that. */
+/** Writes a segment header without the file's size and the checksum, which `finishSegmentHeader` adds. */
 export function writeSegmentHeader(
   bytes: Uint8Array,
   at: number,
   segment: number,
-  header: Omit<SegmentHeader, 'formatVersion' | 'keyId'>,
+  header: Omit<SegmentHeader, 'formatVersion' | 'keyId' | 'fileBytes'>,
   keyId: KeyId = PLAIN,
 ): void {
   const bodyBytes = SEGMENT_HEADER_BYTES - RECORD_HEADER_BYTES;
@@ -180,6 +184,12 @@ export function writeSegmentHeader(
   bytes.set(header.logId, at + AT_LOG_ID);
   writeUint53(bytes, at + AT_PREVIOUS_SEGMENT, header.previousSegment);
   writeUint53(bytes, at + AT_PREVIOUS_END, header.previousEnd);
+}
+
+/** `fileBytes` must be durable before the file gets the segment's name. */
+export function finishSegmentHeader(bytes: Uint8Array, at: number, fileBytes: number): void {
+  writeUint32(bytes, at + AT_FILE_SECTORS, Math.floor(fileBytes / RECORD_ALIGNMENT_BYTES));
+  finishRecord(bytes, at, 0, 0);
 }
 
 /** Null when `bytes` begins with no valid header of this segment. The version is not checked. */
@@ -193,7 +203,23 @@ export function readSegmentHeader(bytes: Uint8Array, length: number, segment: nu
     previousSegment: readUint53(bytes, AT_PREVIOUS_SEGMENT),
     previousEnd: readUint53(bytes, AT_PREVIOUS_END),
     clockBound: recordClockBound(bytes, 0),
+    fileBytes: readUint32(bytes, AT_FILE_SECTORS) * RECORD_ALIGNMENT_BYTES,
   };
+}
+
+/** Whether a record of this segment, valid or not, begins at `at`. */
+export function looksBegun(bytes: Uint8Array, at: number, segment: number): boolean {
+  if (at + RECORD_HEADER_BYTES > bytes.length) return false;
+  return recordMagic(bytes, at) === RECORD_MAGIC && recordSegment(bytes, at) === segment;
+}
+
+/**
+ * The size that the newest segment's file needs to show that its valid records end at `end`. It includes the next
+ * sector, or the whole torn record that begins there. A shorter file was cut, and may have had more records.
+ */
+export function requiredFileBytes(bytes: Uint8Array, end: number, segment: number, header: SegmentHeader): number {
+  const tornBodyBytes = looksBegun(bytes, end, segment) ? recordBodyBytes(bytes, end) : 0;
+  return Math.min(header.fileBytes, alignUp(end + RECORD_HEADER_BYTES + tornBodyBytes));
 }
 
 export function writeItemHeader(

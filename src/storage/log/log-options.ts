@@ -33,6 +33,8 @@ export interface LogOptions {
   readonly keys?: DirectoryKeys;
   /** `Log.end` of the log that this process has just closed in the same directory. It shortens the start. */
   readonly closedLogEnd?: LogEnd | undefined;
+  /** True while release 0.12.0 or earlier can open the directory. See FORMAT.md, "A segment that was cut short". */
+  readonly allowsRollback?: boolean;
   /** Largest payload of an entry. */
   readonly maxEntryBytes?: number;
   readonly segmentBytes?: number;
@@ -57,12 +59,12 @@ export interface LogOptions {
   readonly space?: DiskSpace;
   /** Called by the event loop when everything up to the sequence is on disk. The numbers rise. */
   readonly onDurable: (sequence: number) => void;
-  /** Called once: nothing more becomes durable, and the process must end. */
   /**
-   * Called if the newest segment of a repairable log is missing, before any file changes. A new segment hides the loss,
-   * so the callback must record it durably. Without the callback, the log does not open.
+   * Called if the newest segment of a repairable log is missing or cut short, before any file changes. A new segment
+   * hides the loss, so the callback must record it durably. Without the callback, the log does not open.
    */
   readonly onLostEnd?: ((loss: Error) => void) | undefined;
+  /** Called once: nothing more becomes durable, and the process must end. */
   readonly onFatal: (error: Error) => void;
   /** Called when `admission` may have changed. */
   readonly onAdmission?: () => void;

@@ -133,7 +133,8 @@ export class Log {
     const sizes = logSizes(options);
     const { disk, directory, random, expectedLogId = null, space = new DiskSpace({ disk, directory }) } = options;
     const keyring = new Keyring(options.keys);
-    const known = { expectedLogId, closedLogEnd: options.closedLogEnd, onLostEnd: options.onLostEnd };
+    const { closedLogEnd, onLostEnd, allowsRollback = false } = options;
+    const known = { expectedLogId, closedLogEnd, onLostEnd, allowsRollback };
     const started = startLog({ ...sizes, ...known, disk: disk.blocking, space, directory, random, keyring }, sink);
     return new Log(options, sizes, space, keyring, started);
   }

@@ -92,10 +92,13 @@ export class LogScan {
     }
     if (end < durableEnd) return this.#damaged(path, `bytes ${end} to ${durableEnd} are invalid`);
     if (statedEnd !== null) return;
-    // A segment is allocated in whole pages, and is truncated to its records only after the next segment has begun.
-    const isBegun =
-      format.recordMagic(bytes, end) === format.RECORD_MAGIC && format.recordSegment(bytes, end) === number;
-    const isCut = bytes.length % SECTOR_BYTES !== 0 || (isBegun && endOfRecord(bytes, end) > bytes.length);
+    const isBegun = format.looksBegun(bytes, end, number);
+    // If no header states the file's size, the only signs of a cut are a partial page and a partial record.
+    const isCut =
+      header !== null && header.fileBytes > 0
+        ? bytes.length < format.requiredFileBytes(bytes, end, number, header)
+        : bytes.length % SECTOR_BYTES !== 0 || (isBegun && endOfRecord(bytes, end) > bytes.length);
+    // A segment is truncated to its records after the next segment has begun.
     const hasNext = this.#options.disk.exists(segmentPath(this.#options.directory, number + 1));
     if (isCut && !(hasNext && end === bytes.length))
       this.#damaged(path, 'the file is truncated, or the next segment is missing');

@@ -9,10 +9,11 @@ import { copyRecords, fitsCopies } from './copy-records.js';
 import { parseLogFileName, segmentPath, sparePath, unfinishedPath } from './file-names.js';
 import {
   checksumSeed,
-  finishRecord,
+  finishSegmentHeader,
   FIRST_RECORD_OFFSET,
   LOG_ID_BYTES,
   RECORD_ALIGNMENT_BYTES,
+  SEGMENT_HEADER_BYTES,
   writeSegmentHeader,
 } from './format.js';
 import type { LogOptions } from './log-options.js';
@@ -27,7 +28,7 @@ const POSITIONS_PER_SEGMENT = 2 ** 22;
 
 export interface StartedLog extends Omit<
   RecoveredLog,
-  'unconfirmed' | 'unconfirmedStart' | 'unconfirmedDescribesLoss'
+  'unconfirmed' | 'unconfirmedStart' | 'unconfirmedDescribesLoss' | 'requiredBytes'
 > {
   readonly logId: Uint8Array;
   /** The recovered segments and a new last one. */
@@ -53,6 +54,8 @@ interface LogFiles {
   nextSpareNumber: number;
   /** The highest segment number that a marker names, or 0. */
   marked: number;
+  /** The highest segment number that a marker or a segment names, or 0. */
+  newest: number;
 }
 
 export interface StartOptions extends SegmentSizing {
@@ -64,6 +67,7 @@ export interface StartOptions extends SegmentSizing {
   readonly closedLogEnd: LogEnd | undefined;
   readonly isRepairable: boolean;
   readonly maxContentsBytes: number;
+  readonly allowsRollback: boolean;
   readonly onLostEnd?: LogOptions['onLostEnd'];
 }
 
@@ -76,13 +80,15 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   makeDirectoryDurablySync(disk, directory);
   const files = listFiles(options);
   const lacksAll = files.segments.length === 0 && expectedLogId !== null;
-  if (lacksAll && files.marked === 0) {
+  if (lacksAll && files.newest === 0) {
     throw new CorruptionError(directory, 'the segments of the log of this data directory', 'none');
   }
   const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
   const position = endPosition(recovered.segments.at(-1) ?? { number: 0, end: 0 });
-  if (lacksAll || files.marked > (files.segments.at(-1) ?? Infinity)) {
-    const loss = new CorruptionError(segmentPath(directory, files.marked), 'the newest segment of the log', 'no file');
+  if (lacksAll || files.newest > (files.segments.at(-1) ?? Infinity) || isCutShort(options, recovered)) {
+    const path = segmentPath(directory, files.newest);
+    const found = disk.exists(path) ? `only its first ${fileSizeSync(disk, path)} bytes` : 'no file';
+    const loss = new CorruptionError(path, 'the newest segment of the log', found);
     if (!options.isRepairable || options.onLostEnd === undefined) throw loss;
     options.onLostEnd(loss);
   }
@@ -100,14 +106,14 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
     logId = new Uint8Array(LOG_ID_BYTES);
     options.random.fill(logId);
   }
-  const { path, isShortOfSpace } = takeFile(options, files, recovered.segments, leftover);
-  const current = beginSegment(options, path, recovered, logId, lacksAll ? files.marked : 1);
+  const { path, isShortOfSpace } = takeFile(options, files, recovered, leftover);
+  const current = beginSegment(options, path, recovered, logId, lacksAll ? files.newest : 1);
   moveMarker(disk, directory, files.marked, current.number);
   const previous = recovered.segments.at(-1) ?? null;
   // Clients wait for a reopening. A truncation would delay them, and so would filling a spare in place of this file.
   const isReopening = options.closedLogEnd !== undefined;
   const isWorthReusing = (isExhausted || isReopening) && (previous?.fileBytes ?? 0) >= options.smallSegmentBytes;
-  if (previous !== null && previous.fileBytes > previous.end && !isWorthReusing) cutFile(disk, directory, previous);
+  if (previous !== null && !isWorthReusing) cutFile(disk, directory, previous, previous.end);
   return {
     logId,
     position,
@@ -126,9 +132,17 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   };
 }
 
+/** Whether the last segment's file may have lost records at its end (rule lost-end-is-damage). */
+function isCutShort({ allowsRollback }: StartOptions, { segments, requiredBytes }: RecoveredLog): boolean {
+  const last = segments.at(-1);
+  if (last === undefined || last.fileBytes >= requiredBytes) return false;
+  // On a full disk, a start of release 0.12.0 or earlier truncates the segment exactly to its end, and may then fail.
+  return !(allowsRollback && last.fileBytes === last.end);
+}
+
 function listFiles(options: StartOptions): LogFiles {
   const { disk, directory } = options;
-  const files: LogFiles = { segments: [], spares: [], unusable: [], nextSpareNumber: 1, marked: 0 };
+  const files: LogFiles = { segments: [], spares: [], unusable: [], nextSpareNumber: 1, marked: 0, newest: 0 };
   for (const name of disk.list(directory)) {
     const parsed = parseLogFileName(name);
     if (parsed === null) continue;
@@ -141,6 +155,13 @@ function listFiles(options: StartOptions): LogFiles {
     else files.unusable.push(`${directory}/${name}`);
   }
   files.segments.sort((a, b) => a - b);
+  const last = files.segments.at(-1);
+  files.newest = Math.max(files.marked, last ?? 0);
+  // A header is durable before its file becomes a segment. A file that was cut within it counts as missing.
+  if (last !== undefined && fileSizeSync(disk, segmentPath(directory, last)) < SEGMENT_HEADER_BYTES) {
+    files.segments.pop();
+    files.unusable.push(segmentPath(directory, last));
+  }
   return files;
 }
 
@@ -179,7 +200,7 @@ function beginSegment(
     clockBound: recovered.clockBound,
   };
   writeSegmentHeader(bytes, 0, number, header, writingId);
-  finishRecord(bytes, 0, 0, 0);
+  finishSegmentHeader(bytes, 0, segment.fileBytes);
   const file = disk.open(path, 'dsync');
   try {
     writeFullySync(file, bytes, 0);
@@ -196,7 +217,7 @@ function beginSegment(
 function takeFile(
   options: StartOptions,
   files: LogFiles,
-  segments: readonly Segment[],
+  { segments, requiredBytes }: RecoveredLog,
   leftover: string | undefined,
 ): { path: string; isShortOfSpace: boolean } {
   const { disk, space, directory, segmentBytes, smallSegmentBytes } = options;
@@ -219,8 +240,11 @@ function takeFile(
   if (pieceBytes > 0 && writeZeros(disk, path, pieceBytes, 'write'))
     return { path, isShortOfSpace: pieceBytes <= smallSegmentBytes };
   if (disk.exists(path)) disk.remove(path);
-  // A crash after the truncation loses no record (FORMAT.md, "What recovery concludes", 6).
-  for (const segment of segments) if (segment.fileBytes > segment.end) cutFile(disk, directory, segment);
+  // A crash after the truncation loses no record, and the last segment still shows where it ends (FORMAT.md, "What
+  // recovery concludes", 6).
+  for (const segment of segments) {
+    cutFile(disk, directory, segment, Math.max(segment.end, segment === segments.at(-1) ? requiredBytes : 0));
+  }
   // The free bytes may include some that the file system needs for itself.
   for (
     let bytes = Math.min(smallSegmentBytes, space.freeBytesSync(directory));
@@ -252,17 +276,15 @@ function writeZeros(disk: SyncDisk, path: string, sizeBytes: number, mode: 'crea
   }
 }
 
-/**
- * Frees the space after a segment's end. It syncs the file, so that the space is there when this
- * returns.
- */
-function cutFile(disk: SyncDisk, directory: string, segment: Segment): void {
+/** Frees the space after `keptBytes`. It syncs the file, so that the space is there when this returns. */
+function cutFile(disk: SyncDisk, directory: string, segment: Segment, keptBytes: number): void {
+  if (segment.fileBytes <= keptBytes) return;
   const file = disk.open(segmentPath(directory, segment.number), 'write');
   try {
-    file.truncate(segment.end);
+    file.truncate(keptBytes);
     file.sync();
   } finally {
     file.close();
   }
-  segment.fileBytes = segment.end;
+  segment.fileBytes = keptBytes;
 }

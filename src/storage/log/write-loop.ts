@@ -12,6 +12,7 @@ import {
   alignUp,
   checksumSeed,
   finishRecord,
+  finishSegmentHeader,
   RECORD_HEADER_BYTES,
   recordBodyBytes,
   recordOffset,
@@ -196,10 +197,10 @@ export class WriteLoop {
     const segment = recordSegment(this.#ring, ringOffset);
     this.#file?.close();
     this.#file = null;
-    finishRecord(this.#ring, ringOffset, 0, 0);
     const from = sparePath(this.#directory, spare);
     const file = this.#disk.open(from, 'dsync');
     try {
+      finishSegmentHeader(this.#ring, ringOffset, file.size());
       writeFullySync(file, this.#ring.subarray(ringOffset, ringOffset + bytes), 0);
       this.#disk.rename(from, segmentPath(this.#directory, segment));
     } catch (error) {

@@ -265,6 +265,23 @@ test('rule salvage-reports-every-loss: a damaged log of a single node', async (t
     assert.deepEqual(Object.keys(state), keys.slice(0, 2).sort());
     assert.match(losses[0]!.message, /^partitions 0-3 and the settings: the last writes may be missing/);
   });
+  await t.test('is a loss if the file is cut after a record, at a whole page', async () => {
+    const disk = copy();
+    const bytes = Buffer.from(readFileSync(disk.blocking, path));
+    const starts = Array.from({ length: bytes.length / 4096 }, (_, page) => page * 4096);
+    truncate(
+      disk,
+      path,
+      starts.find((at) => bytes.toString('latin1', at + 4, at + 8) === 'CLOG')!,
+    );
+    assert.equal((await salvage([disk])).losses[0]?.kind, 'log-end');
+  });
+  await t.test('loses nothing if only unused space is cut off', async () => {
+    const disk = copy();
+    truncate(disk, path, readFileSync(disk.blocking, path).length - 1);
+    const { state, kinds } = await salvage([disk]);
+    assert.deepEqual([state, kinds], [expected, []]);
+  });
 });
 
 test('two damaged logs fill the gaps of each other', async (t) => {

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { deleteNewestSegment } from '../../../sim/cluster/faults/forgetful-disk.js';
+import { cutNewestSegment, deleteNewestSegment } from '../../../sim/cluster/faults/forgetful-disk.js';
 import { Promises } from '../../../sim/cluster/faults/promises.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { SimDisk } from '../../../sim/ports/sim-disk.js';
 
 /** No flush releases a segment. */
 const limits = { ...ROOMY, memtableSizeBytes: 1 << 20, logSegmentSizeBytes: 1 << 20, historyWindowMs: 600_000 };
@@ -27,20 +28,20 @@ function rolesOf({ cluster }: StagedCluster): [Host, Host, Host] {
   return [leader, ...(cluster.hosts.filter((host) => host !== leader) as [Host, Host])];
 }
 
-function loseEnd({ cluster }: StagedCluster, host: Host): void {
+function loseEnd({ cluster }: StagedCluster, host: Host, lose = deleteNewestSegment): void {
   const promises = new Promises(host);
   cluster.kill(host, 'exit');
-  assert.ok(deleteNewestSegment(host.machine.disk));
+  assert.ok(lose(host.machine.disk));
   cluster.forgot(promises);
 }
 
-test('rule lost-end-is-damage: a member without its newest segment elects no node that lacks a write', async (t) => {
+async function electNobodyBehind(t: TestContext, lose: (disk: SimDisk) => boolean): Promise<void> {
   const world = await started(t);
   const { cluster, scheduler } = world;
   const [leader, damaged, behind] = rolesOf(world);
   world.cutOff(behind);
   assert.equal(await world.run(world.put(leader, 'key', 'value')), 'ok');
-  loseEnd(world, damaged);
+  loseEnd(world, damaged, lose);
   cluster.kill(leader, 'exit');
   cluster.network.healAll();
   // The new segment hides the loss from the second start.
@@ -53,7 +54,13 @@ test('rule lost-end-is-damage: a member without its newest segment elects no nod
   await world.run(cluster.start(leader));
   await world.until('the member is repaired', () => !world.group(damaged, 0).raft.repairing && cluster.isWhole);
   assert.equal(await world.run(world.get(damaged, 'key')), 'value');
-});
+}
+
+test('rule lost-end-is-damage: a member without its newest segment elects no node that lacks a write', (t) =>
+  electNobodyBehind(t, deleteNewestSegment));
+
+test('rule lost-end-is-damage: a member with a cut segment elects no node that lacks a write', (t) =>
+  electNobodyBehind(t, (disk) => cutNewestSegment(disk, 0.5)));
 
 test('rule lost-end-is-damage: a member skips the terms of its lost segment, also if another member has skipped', async (t) => {
   const world = await started(t);

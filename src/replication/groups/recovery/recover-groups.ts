@@ -372,7 +372,7 @@ class Recovering {
       const isBounded = this.#lost.index < Number.MAX_SAFE_INTEGER;
       const found = isBounded
         ? `damage, up to entry ${this.#lost.index} at most`
-        : 'that its newest segment is missing';
+        : 'that its newest segment is missing or cut short';
       throw new CorruptionError(where, 'all that its only voter has written', found);
     }
     const lastTerm = this.#entries.at(-1)?.term ?? this.#released.term;
