@@ -12,7 +12,7 @@ import { copyTail } from './tail-copy.js';
 /** Up to this many segments, no entries are copied, because they may soon be committed and flushed anyway. */
 export const FEW_SEGMENTS = 3;
 
-/** A log of up to this size is retained for lagging members, unless the disk is full. */
+/** A log of up to this size is retained for lagging members, if the disk has room for it. */
 const MIN_KEPT_BYTES = 2 * 2 ** 30;
 /** A transfer takes longer the more data there is, so a larger log is retained up to this multiple of the tables. */
 const KEPT_LOG_TO_TABLES = 2;
@@ -63,7 +63,7 @@ export class LogRelease {
     if (this.#isBusy) return;
     this.#isBusy = true;
     try {
-      this.#keepsForOthers = !isShort && (this.#log.sizeBytes < this.#minKeptBytes || (await this.#affordsLargeLog()));
+      this.#keepsForOthers = !isShort && this.#log.sizeBytes < this.#maxKeptBytes;
       await this.#log.releaseBefore(this.#flushedIndexes());
       if (this.#log.segmentCount <= FEW_SEGMENTS && !this.#log.keepsOldKeys) return;
       await this.#releaseLeft();
@@ -130,10 +130,11 @@ export class LogRelease {
   }
 
   /** Beyond this limit, lagging members need another snapshot. The log leaves as much disk space free as it uses. */
-  async #affordsLargeLog(): Promise<boolean> {
+  get #maxKeptBytes(): number {
     const tableBytes = this.#engine.stats().levels.reduce((sum, { bytes }) => sum + bytes, 0);
-    const maxBytes = Math.min(KEPT_LOG_TO_TABLES * tableBytes, await this.#engine.space.freeBytes());
-    return this.#log.sizeBytes < maxBytes && !bugPlanted('log-kept-size-fixed');
+    const usefulBytes = bugPlanted('log-kept-size-fixed') ? 0 : KEPT_LOG_TO_TABLES * tableBytes;
+    // The room for tables includes the space that the log can give back.
+    return Math.min(Math.max(this.#minKeptBytes, usefulBytes), this.#engine.space.roomBytes / 2);
   }
 
   /** The engine calls `run` after the flush. */

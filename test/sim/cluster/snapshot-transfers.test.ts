@@ -149,12 +149,11 @@ test('the log that is retained for a transfer grows with the tables', () =>
     assert.equal(transfer.snapshots.length, 1);
   }));
 
-test('no large log is retained for a transfer if less disk space is free than the log uses', async () => {
-  const transfer = await Transfer.begin({ minKeptLogBytes: 128 * 1024 });
+test('even a small log is not retained for a transfer if it takes half of the room on the disk', async () => {
+  const transfer = await Transfer.begin();
   const { space } = transfer.leader.running!.node.engine;
   // The node must not count as full, and its log must get new segments.
-  space.measure = () => Promise.resolve(Infinity);
-  space.freeBytes = (_, logFolder) => Promise.resolve(logFolder === undefined ? 128 * 1024 : Infinity);
+  Object.defineProperties(space, { roomBytes: { value: 256 * 1024 }, surplusBytes: { value: Infinity } });
   await transfer.write(KEYS);
   await transfer.finish();
   assert.equal(transfer.snapshots.length, 2);
