@@ -246,7 +246,7 @@ export class BackingUp {
         fetchCheckpoint: () => Promise.resolve(checkpoint),
         historyPollMs: LAG_MS,
         historyMs: Infinity,
-        minFreeBytes: 0,
+        minReserves: 0,
       });
       await scheduler.sleep(LAG_MS);
       const problem = node && host.running?.node === node ? checkRetention(node, checkpoint) : null;

@@ -38,7 +38,7 @@ export const BACKUP_TUNING: BackupTuning = {
   pageItems: 3,
   throttleMs: 300,
   historyMs: 1000,
-  minFreeBytes: 0,
+  minReserves: 0,
   historyPollMs: 50,
   pauseMs: 50,
   stalledMs: 3000,

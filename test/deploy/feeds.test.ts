@@ -1,12 +1,10 @@
 // Three real nodes deliver to two webhooks, NATS and MinIO, and keep a backup, while clients write.
 // The steps follow each other, and each waits for states, never for a time.
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, statfsSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { DEFAULT_FEED_TUNING } from '../../src/streams/feeds/tuning.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
 import { NODES } from '../integration/cluster-processes.js';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
@@ -23,7 +21,7 @@ const QUERY_TOKEN = 'token-in-the-query';
 const LAKE = `s3://${MINIO_BUCKET}/lake`;
 /** Changes between two steps. */
 const SOME = 60;
-const skip = missing('nats-server') || missing('minio') || lackOfSpace();
+const skip = missing('nats-server') || missing('minio');
 
 test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks fail', { skip }, async (suite) => {
   const [steady, flaky] = [await SignedReceiver.create('steady'), await SignedReceiver.create('flaky')];
@@ -156,13 +154,6 @@ test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks
     }
   });
 });
-
-/** On a disk that is nearly full, a feed holds no history. */
-function lackOfSpace(): string | false {
-  const { bavail, bsize } = statfsSync(tmpdir());
-  const neededBytes = DEFAULT_FEED_TUNING.minFreeBytes + 1e9;
-  return bavail * bsize < neededBytes && `${tmpdir()} has less than ${neededBytes / 1e9} GB free`;
-}
 
 /** Without those that are being written. */
 function filesIn(folder: string): string[] {

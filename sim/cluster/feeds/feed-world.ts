@@ -18,7 +18,7 @@ export const FEED_TUNING = {
   graceMs: 50,
   fileMs: 300,
   historyMs: 6000,
-  minFreeBytes: 0,
+  minReserves: 0,
   historyPollMs: 100,
   probeMs: 300,
 } satisfies Partial<FeedTuning>;

@@ -15,15 +15,14 @@ import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Watches } from './watches.js';
 import { ALL_KEYS } from '../../base/key-ranges.js';
-import { MIN_FREE_BYTES } from './version-spills.js';
 import type { Watch } from './watch.js';
 
 /** The limits of a retention hold. They are part of the tuning of backups and feeds. */
 export interface HoldLimits {
   /** The maximum age of the history that a consumer retains. */
   readonly historyMs: number;
-  /** The hold is suspended while the disk has less free space than this. */
-  readonly minFreeBytes: number;
+  /** The hold is suspended while the room for tables is below this multiple of the disk's reserve. */
+  readonly minReserves: number;
   /** The interval at which each node moves the hold to the consumer's checkpoint. */
   readonly historyPollMs: number;
 }
@@ -35,7 +34,8 @@ export interface StoredHoldLimits extends HoldLimits {
 
 export const DEFAULT_HOLD_LIMITS: StoredHoldLimits = {
   historyMs: 86_400_000,
-  minFreeBytes: MIN_FREE_BYTES,
+  // The second reserve gives compactions the time to drop the history before the node counts as full.
+  minReserves: 2,
   historyPollMs: 5000,
   warnMs: 3_600_000,
 };
@@ -99,7 +99,7 @@ export class Consumers {
 
 /** The retention hold of one consumer on this node. */
 export class Consumer {
-  /** False while the disk has less than `minFreeBytes` free, which suspends the hold. */
+  /** False while the disk has less room than `minReserves` asks for, which suspends the hold. */
   hasRoom = true;
   readonly #options: ConsumersOptions;
   readonly #spec: ConsumerSpec;
@@ -139,17 +139,19 @@ export class Consumer {
 
   async #refresh(): Promise<void> {
     const { engine, logger } = this.#options;
-    const { name, fetchCheckpoint, minFreeBytes } = this.#spec;
+    const { name, fetchCheckpoint, minReserves } = this.#spec;
     try {
       this.#checkpoint = (await fetchCheckpoint()) ?? this.#checkpoint;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
     }
-    const freeBytes = await engine.space.freeBytes(Infinity);
-    if (this.hasRoom && freeBytes < minFreeBytes) {
+    // Unlike the free space, the room does not shrink while a compaction runs or the log grows for a lagging node.
+    const freeBytes = await engine.space.measure();
+    const hasRoom = engine.space.roomBeyond(minReserves) >= 0;
+    if (this.hasRoom && !hasRoom) {
       logger.warn({ freeBytes }, `the disk is nearly full: old versions are dropped before the ${name} has read them`);
     }
-    this.hasRoom = freeBytes >= minFreeBytes;
+    this.hasRoom = hasRoom;
   }
 }
 
@@ -190,7 +192,7 @@ export class StoredHolds {
 
   #add(name: string): void {
     const { consumers, host, clock } = this.#options;
-    const { historyPollMs, minFreeBytes, warnMs } = this.#limits;
+    const { historyPollMs, minReserves, warnMs } = this.#limits;
     const consumer = (): StoredConsumer => this.#listed.get(name)!;
     let warnedMs = -Infinity;
     const isOn = (): boolean => {
@@ -207,6 +209,6 @@ export class StoredHolds {
       return Promise.resolve(checkpoint);
     };
     // `isOn` applies the age limit.
-    consumers.add({ name, isOn, fetchCheckpoint, historyPollMs, historyMs: Infinity, minFreeBytes });
+    consumers.add({ name, isOn, fetchCheckpoint, historyPollMs, historyMs: Infinity, minReserves });
   }
 }

@@ -3,14 +3,13 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Timer } from '../../ports/clock.js';
 import { DiskError, type Disk } from '../../ports/disk.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
+import { DEFAULT_HOLD_LIMITS } from './consumer.js';
 import { coversRanges } from './range-index.js';
 import { ScratchFile } from './scratch-file.js';
 import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpill } from './version-spill.js';
 import type { DiskSpace } from '../../storage/space/disk-space.js';
 
-/** Below this much free disk space the retention holds of consumers are suspended. A spill must not cause that. */
-export const MIN_FREE_BYTES = 5e9;
 /** The limits for all spills of a node. */
 const MAX_SPILLS = 64;
 const MAX_SPILLED_BYTES = 8 * 2 ** 30;
@@ -58,7 +57,9 @@ export class VersionSpills {
     if (!mayBegin && !this.isSpilling(index)) return;
     try {
       const freeBytes = await engine.space.freeBytes();
-      const spareBytes = freeBytes < MIN_FREE_BYTES ? freeBytes : freeBytes - MIN_FREE_BYTES;
+      // A spill must not take the room that keeps the retention holds of consumers active.
+      const holdableBytes = engine.space.roomBeyond(DEFAULT_HOLD_LIMITS.minReserves);
+      const spareBytes = holdableBytes < 0 ? freeBytes : Math.min(freeBytes, holdableBytes);
       const maxBytes = Math.min(MAX_SPILLED_BYTES, Math.floor(MAX_SHARE_OF_FREE_SPACE * spareBytes));
       if (this.bytes + index.bytes > maxBytes)
         throw new CairnError(

@@ -85,7 +85,9 @@ export class DiskSpace {
 
   /** Like `freeBytes`, and updates `roomBytes` and `isInReserve`. */
   async measure(): Promise<number> {
-    const freeBytes = await this.freeBytes();
+    const freeBytes = await this.freeBytes(Infinity);
+    // A failed measurement must not look like a full disk, which ends the retention holds.
+    if (freeBytes === Infinity) return 0;
     if (this.tree === null) return freeBytes;
     const { versions, frozenBytes, isMerging } = this.tree;
     const log = this.log?.usage;
@@ -123,7 +125,16 @@ export class DiskSpace {
 
   /** The room beyond the reserve. */
   get surplusBytes(): number {
-    return this.roomBytes - Math.min(this.#options.reserveBytes ?? -Infinity, MAX_SHARE * this.#maxTableBytes);
+    return this.roomBytes - this.#reserveBytes;
+  }
+
+  /** The room beyond this multiple of the reserve. A node that counts as full has no room. */
+  roomBeyond(reserves: number): number {
+    return (this.#isInReserve ? 0 : this.roomBytes) - reserves * Math.max(0, this.#reserveBytes);
+  }
+
+  get #reserveBytes(): number {
+    return Math.min(this.#options.reserveBytes ?? -Infinity, MAX_SHARE * this.#maxTableBytes);
   }
 
   get #maxTableBytes(): number {

@@ -66,7 +66,7 @@ class World {
     const checkpoint = Math.max(...this.nodes.map(({ host }) => host.now()));
     const fetchCheckpoint = (): Promise<number> => Promise.resolve(checkpoint);
     const all = { name, isOn: () => true, fetchCheckpoint, historyPollMs: 100, historyMs: 3_600_000 };
-    const [consumer] = this.nodes.map(({ consumers }) => consumers.add({ ...all, minFreeBytes: 0, ...spec }));
+    const [consumer] = this.nodes.map(({ consumers }) => consumers.add({ ...all, minReserves: 0, ...spec }));
     return { consumer: consumer!, checkpoint };
   }
 
@@ -119,7 +119,7 @@ test('Rule consumers-keep-their-history: every node holds from the lowest checkp
 
 for (const [why, spec] of [
   ['is too far behind', { historyMs: 500 }],
-  ['needs more free space than the disk has', { minFreeBytes: Infinity }],
+  ['needs more free space than the disk has', { minReserves: Infinity }],
   ['is off', { isOn: () => false }],
 ] as const) {
   test(`a consumer that ${why} loses its history, and another one keeps its own`, async (t) => {

@@ -99,7 +99,6 @@ test('Rule watches-miss-nothing: a spill serves no revision beyond the end of it
 test('Rule watches-miss-nothing: without a working scratch file, the versions come with later passes', async () => {
   const faults: ((disk: SimDisk) => unknown)[] = [
     (disk) => (disk.capacityBytes = 1 << 20),
-    (disk) => (disk.capacityBytes = 5e9 + (1 << 20)),
     (disk) => disk.inject({ operation: 'create', code: 'EMFILE' }),
     (disk) => disk.inject({ operation: 'write', code: 'ENOSPC', nth: 3 }),
     (disk) => disk.inject({ operation: 'read', code: 'EIO', nth: 11 }),

@@ -415,7 +415,7 @@ test('old versions are kept until they are in the backup', async () => {
   const all = Array.from({ length: 20 }, (_, i) => i);
   assert.deepEqual(await copiedAfterAbsence(), all);
   // Not when the disk is nearly full, and not for ever.
-  assert.ok((await copiedAfterAbsence({ tuning: { backups: { minFreeBytes: Infinity } } })).length < all.length);
+  assert.ok((await copiedAfterAbsence({ tuning: { backups: { minReserves: Infinity } } })).length < all.length);
   assert.ok((await copiedAfterAbsence({ tuning: { backups: { historyMs: 10_000 } } })).length < all.length);
 });
 
@@ -496,7 +496,7 @@ async function durationsOfFullBackups(tuning: Partial<BackupTuning>): Promise<re
 test('only the first full backup is copied at full speed, and others when they have taken long or the disk is nearly full', async () => {
   const [firstMs, throttleMs] = await durationsOfFullBackups({});
   assert.ok(throttleMs! > 5 * firstMs!, `${firstMs} and ${throttleMs} ms`);
-  for (const tuning of [{ throttleMs: firstMs! }, { minFreeBytes: Infinity }]) {
+  for (const tuning of [{ throttleMs: firstMs! }, { minReserves: Infinity }]) {
     const [, nextMs] = await durationsOfFullBackups(tuning);
     assert.ok(nextMs! < 3 * firstMs!, `${firstMs} and ${nextMs} ms`);
   }

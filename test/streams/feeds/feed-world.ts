@@ -88,7 +88,7 @@ export class FeedWorld {
     this.staged = new StagedCluster(1, { nodes, groups: 2, limits: { ...ROOMY, historyWindowMs: 0 } });
     this.staged.cluster.feeds = (machine) => ({
       sinks: this.#sinksOf(machine),
-      tuning: { minFreeBytes: 0, historyPollMs: 100, checkpointMs: 200, ...tuning },
+      tuning: { minReserves: 0, historyPollMs: 100, checkpointMs: 200, ...tuning },
     });
   }
 

@@ -49,7 +49,7 @@ test('a feed that is far behind is warned of, then lost, and a resume needs a ne
 });
 
 test('a feed whose history a full disk has taken is lost when it reads', async (t) => {
-  const world = await FeedWorld.start(t, { nodes: 2, tuning: { minFreeBytes: Infinity } });
+  const world = await FeedWorld.start(t, { nodes: 2, tuning: { minReserves: Infinity } });
   const receiver = await world.create('f');
   await world.run(world.feeds.pause(null, 'f'));
   await world.runFor(600);
