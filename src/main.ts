@@ -12,7 +12,7 @@ import { PLAIN } from './base/key-id.js';
 import type { Logger } from './base/logger.js';
 import type { KeyList } from './encoding/codec/encryption-keys.js';
 import type { Config } from './server/config/options.js';
-import { isReachable } from './server/config/checks.js';
+import { asksForAuthentication, isReachable } from './server/config/checks.js';
 import { defaultSizes, LARGE_MACHINE, MIN_MEMORY_SHARE, type Machine } from './server/config/default-sizes.js';
 import { EDGE_SIZES, isEdge } from './server/config/mirror.js';
 import { readCheckedIdentity } from './server/node/claim-identity.js';
@@ -193,7 +193,7 @@ export async function startNode(
       access: {
         isForced: !config.insecure && isReachable(config),
         // A mirror has its users from its source, which also decides whether they need tokens.
-        expectsUsers: (adminPassword !== undefined || foreignKeys !== null) && config.mirrorFrom.length === 0,
+        expectsUsers: asksForAuthentication(config) && config.mirrorFrom.length === 0,
         createsAdministrator: adminPassword !== undefined,
         maxAgeMs: config.authMaxAgeMs,
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
@@ -441,13 +441,14 @@ function monitorExpiries(
 
 /** Returns null without --etcd-port. Such a node loads neither gRPC nor `node:http2`. */
 async function etcdPortOf(
-  { etcdPort }: Config,
+  { etcdPort, etcdClientCa }: Config,
   tls: NodeTls | null,
   descriptors: DescriptorReserve,
 ): Promise<ClientOptions['etcd']> {
   if (etcdPort === null) return null;
   const { NodeGrpc } = await import('./platform/grpc/node-grpc.js');
-  return { port: etcdPort, grpc: new NodeGrpc({ ...tls?.ofEtcdPort(), descriptors }) };
+  const grpc = new NodeGrpc({ ...tls?.ofEtcdPort(), descriptors });
+  return { port: etcdPort, grpc, needsCredential: etcdClientCa !== '' };
 }
 
 /** Returns null without plugins. Throws CairnError 'configuration' if the module of a plugin can't be found. */

@@ -20,7 +20,8 @@ import type { EtcdClient, EtcdStream } from '../../bench/runner/etcd-client.js';
 import { GuardedNode } from '../server/node/guarded-node.js';
 import { CertificateFolder } from './certificate-folder.js';
 import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
+import { startInProcess } from './node-in-process.js';
 import { makeForeignClient } from './public-authority.js';
 import { startServer } from './server-process.js';
 
@@ -37,6 +38,40 @@ async function watch(client: EtcdClient, headers: Record<string, string> = {}): 
   assert.ok(created && !canceled);
   return stream;
 }
+
+test('--etcd-client-ca closes a new cluster, and closes the etcd port even while authentication is off', async (t) => {
+  const folder = await CertificateFolder.make(t, '127.0.0.1', ['n1']);
+  const [foreign, other] = await Promise.all([makeForeignClient('ann', 'etcd'), makeForeignClient('ann', 'other')]);
+  writeFileSync(folder.file('etcd-ca.crt'), foreign.root);
+  const [caFile, directory] = [folder.file('ca.crt'), temporaryDirectory(t)];
+  const tls = ['--tls-cert', folder.file('node-n1.crt'), '--tls-key', folder.file('node-n1.key'), '--tls-ca', caFile];
+  const flags = [...SMALL, ...tls, '--etcd-port', '0', '--etcd-client-ca', folder.file('etcd-ca.crt')];
+  const running = await startInProcess(directory, flags);
+  afterwards(t, () => running.stop());
+  const ca = readFileSync(caFile, 'utf8');
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${running.clientPort}`], tls: { ca } });
+  afterwards(t, () => client.close());
+  await assert.rejects(client.get('{etcd}/ann/1'), AuthError);
+
+  const node = await GuardedNode.guard({ running, directory }, caFile);
+  const token = await node.tokenOf('root');
+  await enableKeyspace(`https://127.0.0.1:${running.managementPort}`, token, caFile);
+  await node.admin('PUT', '', { enabled: false });
+  const url = `https://127.0.0.1:${running.etcdPort}`;
+  const anonymous = await connect(t, url, { ca });
+  for (const name of ['Range', 'Put', 'Watch', 'LeaseKeepAlive'] as const) {
+    await assert.rejects(anonymous.call(name, {}), NO_USER);
+  }
+  assert.match(await callJson(`${url}/v3/kv/range`, { key: base64('/ann/1') }, { ca }), /^400 .*user name is empty/);
+  const stranger = await connect(t, url, { ...other, ca });
+  await assert.rejects(stranger.call('Range', { key }), { code: CODES.unauthenticated });
+  await assert.rejects(anonymous.call('Range', { key }, { headers: { token: 'a' } }), { code: CODES.unauthenticated });
+
+  await anonymous.call('HealthCheck', {});
+  await anonymous.call('Put', { key }, { headers: { token } });
+  // No user has the certificate's name. As in etcd, that matters only while authentication is on.
+  await (await connect(t, url, { ...foreign, ca })).call('Put', { key });
+});
 
 test('the etcd port with TLS and users', async (t) => {
   const folder = await CertificateFolder.make(t, '127.0.0.1', ['n1']);
@@ -162,10 +197,11 @@ print(etcd.get("/python")[0].decode())`;
     assert.equal((await promisify(execFile)('/usr/bin/python3', words)).stdout, 'yes\n');
   });
 
-  await t.test('an anonymous stream ends when authentication is turned on', async () => {
+  await t.test('a stream without a user ends when authentication is turned on', async () => {
     await node.admin('PUT', '', { enabled: false });
-    const keepAlive = anonymous.stream('LeaseKeepAlive');
-    const watching = await watch(anonymous);
+    const client = await clientWith(foreign);
+    const keepAlive = client.stream('LeaseKeepAlive');
+    const watching = await watch(client);
     await node.admin('PUT', '', { enabled: true });
     for (const stream of [keepAlive, watching]) assert.equal((await stream.status).message, NO_USER.message);
   });

@@ -98,6 +98,11 @@ export function isReachable({ host, managementHost }: Pick<Config, 'host' | 'man
   return !isLoopback(hostName(host)) || !isLoopback(hostName(managementHost));
 }
 
+/** Whether an option names a way to authenticate, and so shows that the operator wants no anonymous clients. */
+export function asksForAuthentication({ adminPasswordFile, jwtKeys, etcdClientCa }: Config): boolean {
+  return adminPasswordFile !== '' || jwtKeys !== '' || etcdClientCa !== '';
+}
+
 function checkAccess(config: Config): void {
   const { host, managementHost, insecure, tlsCert, peerTls, jwtKeys, jwtIssuer, jwtAudience } = config;
   const names = { 'jwt-keys': jwtKeys, 'jwt-issuer': jwtIssuer, 'jwt-audience': jwtAudience };

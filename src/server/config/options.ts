@@ -385,7 +385,8 @@ export const OPTIONS = {
   etcdClientCa: optionalFile(
     'etcd-client-ca',
     'certificate (PEM) of an additional authority whose client certificates the etcd port accepts; ' +
-      "a client certificate's Common Name is taken as the user name",
+      "a client certificate's Common Name is taken as the user name. The port then rejects anonymous clients. " +
+      'Turns authentication on in a cluster that has no users yet',
   ),
   peerTls: {
     flag: 'peer-tls',

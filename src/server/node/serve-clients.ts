@@ -18,7 +18,6 @@ import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.js';
 import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
-import type { Grpc } from '../../ports/grpc.js';
 import type { ConsoleFile, Http } from '../../ports/http.js';
 import type { Network } from '../../ports/network.js';
 import type { Passwords } from '../../ports/passwords.js';
@@ -61,7 +60,7 @@ export interface ClientOptions extends ObserveOptions {
   readonly dataHttp: Http;
   readonly managementHttp: Http;
   /** Null without an etcd port. */
-  readonly etcd: { readonly port: number; readonly grpc: Grpc } | null;
+  readonly etcd: Pick<EtcdServerOptions, 'port' | 'grpc' | 'needsCredential'> | null;
   readonly passwords: Passwords;
   readonly directoryToken: DirectoryToken;
   /** The password of the first administrator, from --admin-password-file. */

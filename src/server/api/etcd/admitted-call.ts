@@ -26,6 +26,8 @@ export interface CallHost extends MethodHost {
   readonly memory: MemoryBudget;
   readonly logger: Logger;
   readonly nextTurn: () => Promise<void>;
+  /** Even while authentication is off, a client needs a valid certificate or token (`--etcd-client-ca`). */
+  readonly needsCredential?: boolean;
   /** The users of client certificates. They refer to the node, so an idle connection must not keep its own. */
   readonly certifiedUsers: WeakMap<GrpcClient, Identity>;
 }
@@ -120,10 +122,11 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
 
   /** Checks the headers, so that the request of a rejected client is never buffered. */
   begin(): void {
-    const { admission, etcd, gate } = this.host;
+    const { admission, etcd, gate, needsCredential } = this.host;
     if (this.isPublic) return;
+    const needsToken = needsCredential === true && this.#connection.client.certifiedUser === undefined;
     try {
-      if (admission.needsUser(this.method)) this.identity = this.#identify();
+      if (needsToken || admission.needsUser(this.method)) this.identity = this.#identify();
       if (this.requiresLeader && etcd.keyspace.leader === null && !gate.isHolding) throw NO_LEADER;
     } catch (error) {
       const refusal = errorOrThrow(error);

@@ -28,7 +28,10 @@ import { WaitingCalls } from './waiting-calls.js';
 export type EtcdServerOptions = AdmissionOptions &
   BrowserGuardOptions &
   EtcdMembersOptions &
-  Pick<StreamHost, 'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'clock' | 'logger' | 'gate'> & {
+  Pick<
+    StreamHost,
+    'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'clock' | 'logger' | 'gate' | 'needsCredential'
+  > & {
     readonly grpc: Grpc;
     readonly cutOff?: CutOff;
     /** 0 picks a free port. */
