@@ -333,7 +333,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
       useClockSteps(NO_STEPS);
       // `serve` warns in its log.
       if (command.name() !== 'serve') for (const text of repeatedFlagWarnings(command)) warn(terminal, text);
-      await checkVariables(command.name(), terminal);
+      await checkVariables(command, terminal);
       const { takeTarget } = await import('./connect/take-target.js');
       await takeTarget(command, terminal);
     })
@@ -396,14 +396,16 @@ function groupWithOwnOptionsFirst<T extends Command | Option>(
   return new Map(groups.toSorted(([a], [b]) => Number(b === 'Options:') - Number(a === 'Options:')));
 }
 
-/** Warns of CAIRN_ variables that have no effect. `serve` does so in its log. */
-async function checkVariables(command: string, terminal: Terminal): Promise<void> {
+/** Warns of unknown CAIRN_ variables, or throws a UsageError for a near miss. `serve` does both itself. */
+async function checkVariables(command: Command, terminal: Terminal): Promise<void> {
   // Loading the list of options takes time, and most users set none of them.
-  if (command === 'serve' || !mayNameOptions(terminal.environment)) return;
+  if (command.name() === 'serve' || !mayNameOptions(terminal.environment)) return;
   const { ignoredVariables } = await import('../server/config/load.js');
   const { ignored, hints } = ignoredVariables(terminal.environment);
-  if (ignored.length > 0)
-    warn(terminal, [`unknown variables are ignored: ${ignored.join(', ')}`, ...hints].join('\n  '));
+  if (ignored.length === 0) return;
+  const { refuseMisspeltTarget } = await import('./connect/take-target.js');
+  refuseMisspeltTarget(command, terminal, ignored);
+  warn(terminal, [`unknown variables are ignored: ${ignored.join(', ')}`, ...hints].join('\n  '));
 }
 
 /**

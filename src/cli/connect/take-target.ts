@@ -8,6 +8,7 @@
  */
 import type { Command } from 'commander';
 import type { PortName } from '../../server/api/operations/data-calls.js';
+import { environmentName, isNearMiss, nearMissProblem } from '../../server/config/option-names.js';
 import { UsageError } from '../exit-code.js';
 import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';
@@ -49,6 +50,19 @@ export async function takeTarget(command: Command, terminal: Terminal): Promise<
   else takeContext(command, terminal, target);
   if (target !== null) await takeAddresses(command, target, needed);
   if (target?.where === 'CAIRN_URL') await takeAdminLogin(command, terminal, target);
+}
+
+/** Throws a UsageError if one of these unknown variables is meant to choose the cluster of this command. */
+export function refuseMisspeltTarget(command: Command, { environment }: Terminal, unknown: readonly string[]): void {
+  const isFlag = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
+  if (!has(command, 'context') || isFlag('url') || isFlag('context') || neededAddresses(command).every(isFlag)) return;
+  for (const variable of unknown) {
+    const meant = ['url', 'context', ...ADDRESS_OPTIONS].find((flag) => isNearMiss(variable, { flag }));
+    // A correct variable with another value may be left over from the work with another cluster.
+    if (meant === undefined || isFlag(meant) || environment[environmentName(meant)] === environment[variable]) continue;
+    const remedy = 'Correct its name, unset it, or name the cluster with --url or --context';
+    throw new UsageError(`${nearMissProblem(variable, [meant])} ${remedy}`);
+  }
 }
 
 /** The password goes only to CAIRN_URL, and only if the command has no other credential. */

@@ -10,9 +10,10 @@ import { EDGE_SIZES, edgePartitions, isEdge } from './mirror.js';
 import type { OptionDefinition } from './option-definition.js';
 import {
   environmentName,
+  isNearMiss,
   lettersOf,
   nearestOption,
-  nearMisses,
+  nearMissProblem,
   readEnvironment,
   type Environment,
   type ReadEnvironment,
@@ -160,8 +161,9 @@ function foreignValue(option: OptionDefinition, values: ReadEnvironment['values'
 function refuseNearMisses({ flags, environment, file }: ConfigSources, fileValues: FileValues): void {
   const { ignored, values } = readEnvironment(environment, FLAGS);
   const given: ConfigSources['flags'] = { ...flags, config: file };
+  const options = [...DEFINITIONS, { flag: 'config', isPath: true } as const];
   for (const variable of ignored) {
-    const meant = nearMisses(variable, [...FLAGS, 'config']);
+    const meant = options.filter((option) => isNearMiss(variable, option)).map(({ flag }) => flag);
     const isSet = (flag: string): boolean => {
       if (given[flag] !== undefined) return true;
       // The image sets CAIRN_DATA_DIR, and CAIRN_DATADIR can only be meant to override it.
@@ -169,8 +171,8 @@ function refuseNearMisses({ flags, environment, file }: ConfigSources, fileValue
       return values.has(flag) || flag in fileValues || (flag === 'config' && Boolean(environment['CAIRN_CONFIG']));
     };
     if (meant.length === 0 || meant.some(isSet)) continue;
-    const problem = `unknown variable ${variable}; did you mean ${meant.map(environmentName).join(' or ')}?`;
-    throw new CairnError('configuration', `${problem} Correct its name, or unset it for this node`);
+    const remedy = 'Correct its name, or unset it for this node';
+    throw new CairnError('configuration', `${nearMissProblem(variable, meant)} ${remedy}`);
   }
 }
 

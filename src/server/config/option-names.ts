@@ -1,3 +1,5 @@
+import type { OptionDefinition } from './option-definition.js';
+
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = 'CAIRN_';
@@ -31,14 +33,12 @@ const SERVICE_NAME = /_SERVICE_(?:HOST|PORT(?:_.+)?)$|_PORT_\d+_(?:TCP|UDP|SCTP)
 const SERVICE_VALUE = /^(?:tcp|udp|sctp):\/\//;
 /** A misspelt name may have this share of wrong letters. */
 const MAX_WRONG = 1 / 3;
-/** A near miss stops a node, so it must be closer than a name that only gets a hint. */
-const MAX_WRONG_OF_NEAR_MISS = 1 / 5;
-/** Endings that only name the kind of a value. People omit them, add them and mix them up. */
-const KIND_OF_VALUE = /(?:file|path|mb|ms|(?<=data)dir(?:ectory)?)$/;
-/** A Docker link to the container "cairn" copies its variables, as in CAIRN_ENV_CAIRN_DATA_DIR. */
-const OF_LINKED_CONTAINER = /_ENV_/;
-/** Pods often pass their address to a start script, as in CAIRN_NODE_IP. No option ends like that. */
-const ADDRESS_OF_POD = /_IP$/;
+/** A near miss stops a node or a command, so it must be closer than a name that only gets a hint. */
+const MAX_WRONG_OF_NEAR_MISS = 1 / 6;
+/** These endings only name the kind of a value. People omit them and mix them up, and add them to any path. */
+const KIND_OF_VALUE = /(?:file|path|command|cmd|mb|ms|(?<=data)dir(?:ectory)?)$/;
+/** These names look like a variable of Cairn, but have a meaning of their own. */
+const OTHER_TERMS = /^CAIRN_(?:NODE_IP|HOSTS|ZONES|HTTPS(?:_PORT)?|ENCRYPTION_KEY_ID)$/;
 
 export function environmentName(flag: string): string {
   return PREFIX + flag.replaceAll('-', '_').toUpperCase();
@@ -57,7 +57,7 @@ export function mayNameOptions(environment: Environment): boolean {
 export interface ReadEnvironment {
   /** The options of a node that it sets, by flag. */
   readonly values: ReadonlyMap<string, string>;
-  /** The CAIRN_ variables that are no options. Other programs may own them, so only a near miss stops a node. */
+  /** The CAIRN_ variables that are no options. Other programs may own them, so only a near miss is an error. */
   readonly ignored: readonly string[];
   /** A "did you mean" hint for each ignored variable that is close to an option of any command. */
   readonly hints: readonly string[];
@@ -71,8 +71,9 @@ export function readEnvironment(environment: Environment, flags: readonly string
   const hints: string[] = [];
   for (const [variable, value = ''] of Object.entries(environment)) {
     const isForeign = !variable.startsWith(PREFIX) || isOfOthers(variable);
-    if (isForeign || value === '' || SERVICE_NAME.test(variable) || SERVICE_VALUE.test(value)) continue;
     const flag = byVariable.get(variable);
+    const isServiceLink = SERVICE_VALUE.test(value) && (flag !== undefined || variable.endsWith('_PORT'));
+    if (isForeign || value === '' || SERVICE_NAME.test(variable) || isServiceLink) continue;
     if (flag !== undefined) {
       values.set(flag, value);
       continue;
@@ -84,17 +85,22 @@ export function readEnvironment(environment: Environment, flags: readonly string
   return { values, ignored, hints };
 }
 
-/** The flags that an unknown variable is almost certainly meant for. */
-export function nearMisses(variable: string, flags: readonly string[]): string[] {
-  if (OF_LINKED_CONTAINER.test(variable) || ADDRESS_OF_POD.test(variable)) return [];
-  const written = lettersOf(variable);
-  // Nothing else would reveal that a node stores plain text, so any mention of encryption counts, except Let's Encrypt.
-  if (/(?<!letsen)crypt/.test(written)) return flags.filter((flag) => flag.includes('crypt'));
+/**
+ * Whether an unknown variable is almost certainly meant as this option. Nodes and commands share this rule. It looks
+ * only at the spelling, because a name that merely shares a word with an option usually belongs to another program.
+ */
+export function isNearMiss(variable: string, { flag, isPath }: Pick<OptionDefinition, 'flag' | 'isPath'>): boolean {
+  if (OTHER_TERMS.test(variable)) return false;
+  const [written, known] = [lettersOf(variable), lettersOf(environmentName(flag))];
+  // A short name is one letter away from many words, as HOST is from POST, but typos rarely hit the first letter.
+  if (isTypo(written, known) || (written[0] === known[0] && editDistance(written, known) === 1)) return true;
   const stemOf = (letters: string): string => letters.replace(KIND_OF_VALUE, '');
-  return flags.filter((flag) => {
-    const known = lettersOf(environmentName(flag));
-    return isTypo(written, known) || isTypo(stemOf(written), stemOf(known));
-  });
+  return (isPath === true || KIND_OF_VALUE.test(known)) && isTypo(stemOf(written), stemOf(known));
+}
+
+/** The message does not show the value, which may be a secret. */
+export function nearMissProblem(variable: string, flags: readonly string[]): string {
+  return `unknown variable ${variable}; did you mean ${flags.map(environmentName).join(' or ')}?`;
 }
 
 /** The name of a variable in lower case, without its prefix and its separators. */

@@ -84,7 +84,9 @@ test('a variable that is a near miss of an option stops the start, and its value
   const meant = {
     ENCRYPTION_KEYFILE: 'ENCRYPTION_KEY_FILE',
     ENCRYPTION_KEY: 'ENCRYPTION_KEY_FILE',
-    ENCRYPT: 'ENCRYPTION_KEY_FILE',
+    ENCRYPTION_KEYS: 'ENCRYPTION_KEY_FILE',
+    TLS_CERT_FILE: 'TLS_CERT',
+    MEMTABLE_SIZE: 'MEMTABLE_SIZE_MB',
     ENCRIPTION_KEY_FILE: 'ENCRYPTION_KEY_FILE',
     ADMIN_PASSWORD: 'ADMIN_PASSWORD_FILE',
     AUDIT_LOG_PATH: 'AUDIT_LOG',
@@ -105,7 +107,8 @@ test('a variable that is a near miss of an option stops the start, and its value
 test('a variable that only resembles an option, or that serves one, does not stop the start', () => {
   const names = `PORT HOME VERSION IMAGE NAME NODE DATE PASSWORD USER TLS SERVER CLUSTER_ID CLIENT_ID HOST_PORT GRPC_PORT
     CONFIG_DIR PLUGIN_DIR LOG_FILE ENDPOINT SERVICE_HOST ENCRYPTION_SERVICE_PORT ENV_CAIRN_ENCRYPTION_KEY_FILE
-    NODE_IP HOST_IP LETSENCRYPT_EMAIL LETS_ENCRYPT_HOST`;
+    NODE_IP HOST_IP LETSENCRYPT_EMAIL LETS_ENCRYPT_HOST HOST_PATH BCRYPT_ROUNDS BACKUP_ENCRYPTION_KEY_ID ENCRYPTION_KEY_ID
+    CRYPTO_KEY ZONE_FILE PLUGIN_PATH WORKER_PATH HTTPS_PORT CLIENT_HOST HOSTS ZONES POST NONE`;
   for (const name of names.split(/\s+/)) loadConfig({ flags: {}, environment: { [`CAIRN_${name}`]: '1' } });
   const command = { CAIRN_ENCRYPTION_KEY: 'k', CAIRN_ENCRYPTION_KEY_COMMAND: 'printenv CAIRN_ENCRYPTION_KEY' };
   loadConfig({ flags: {}, environment: { ...command, CAIRN_NODE_IP: '10.0.0.1', CAIRN_NODE_ID: 'n1' } });

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { OPTIONS } from '../../../src/server/config/options.js';
-import { nearestOption, readEnvironment } from '../../../src/server/config/option-names.js';
+import {
+  environmentName,
+  isNearMiss,
+  nearestOption,
+  readEnvironment,
+} from '../../../src/server/config/option-names.js';
 
 const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);
 
@@ -22,6 +27,19 @@ test('a variable that is nearly an option is ignored, with the name that was mea
       ignored: [written],
       hints: [`${written}: did you mean ${meant}?`],
     });
+  }
+});
+
+test('one missing, doubled, wrong or swapped letter is a near miss of every variable', () => {
+  for (const flag of [...FLAGS, 'config', 'url', 'context', 'endpoints', 'management', 'http']) {
+    const name = environmentName(flag);
+    for (let at = 'CAIRN_'.length + 1; at < name.length; at++) {
+      const [before, letter, after] = [name.slice(0, at), name[at]!, name.slice(at + 1)];
+      const swapped = before.slice(0, -1) + letter + name[at - 1]! + after;
+      for (const written of [before + after, before + letter + letter + after, `${before}X${after}`, swapped]) {
+        assert.ok(isNearMiss(written, { flag }), written);
+      }
+    }
   }
 });
 
