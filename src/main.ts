@@ -166,7 +166,7 @@ export async function startNode(
     if (audit !== null) open.push(() => audit.close());
     const lock = DataDirectoryLock.acquire(config.dataDir);
     open.push(() => lock.release());
-    open.push(leaveRemovedWorkingDirectory(config.dataDir));
+    open.push(leaveRemovedWorkingDirectory());
     const executor = executorOf(config);
     open.push(() => executor.close());
     let node: ReopeningNode | null = null;

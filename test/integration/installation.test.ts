@@ -97,9 +97,11 @@ test('a node whose package is missing at its first flush says so, and continues 
 });
 
 test('a node whose working directory is removed before its first job flushes, compacts and reads', async (t) => {
-  const [own, removed] = [process.cwd(), temporaryDirectory(t)];
+  const [own, removed] = [process.cwd(), path.join(temporaryDirectory(t), 'release')];
+  fs.mkdirSync(removed);
   process.chdir(removed);
-  const node = await startInstalled(t, projectRoot()).finally(() => process.chdir(own));
+  const node = await startServer('../data', SMALL_MEMTABLE).finally(() => process.chdir(own));
+  afterwards(t, () => node.stop('SIGKILL'));
   fs.rmdirSync(removed);
   const client = clientOf(t, node);
   await putValues(client);

@@ -4,7 +4,6 @@
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { isIPv6 } from 'node:net';
-import path from 'node:path';
 import type { Duplex } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { hostName } from '../../base/host-name.js';
@@ -63,7 +62,7 @@ export class NodePluginProcesses implements PluginProcesses {
         module: this.#modules.get(name)!,
         options,
         memoryMb,
-        tokenFile: tokenFile === '' ? '' : path.resolve(tokenFile),
+        tokenFile,
         endpoint: `${localAddress(host)}:${clientPort}`,
         tls: certificates === null ? null : pluginTrust(certificates),
         logLevel,
@@ -173,7 +172,7 @@ function pluginTrust({ credentials, files }: Pick<Certificates, 'credentials' | 
   let caFile = '';
   if (isSignedBy(certificatesIn(credentials.ca ?? ''))) caFile = files.caFile;
   else if (isSignedBy(roots)) caFile = files.certFile;
-  return { caFile: caFile === '' ? '' : path.resolve(caFile), serverName: nameIn(chain[0]!) };
+  return { caFile, serverName: nameIn(chain[0]!) };
 }
 
 function nameIn({ subjectAltName = '', subject }: X509Certificate): string {

@@ -1,15 +1,14 @@
 // Node.js cannot start a thread if the working directory was removed, as with the folder of an old release.
-// Most threads start long after their node, so such a node could never flush.
+// Most threads start long after their node, so such a node could never flush. The paths in a node's options are
+// absolute (server/config/parsers.ts), so they mean the same in any directory.
 
 import path from 'node:path';
 
 /** Changes to the root directory if a thread starts without a working directory. Returns the call that ends this. */
-export function leaveRemovedWorkingDirectory(dataDir: string): () => void {
-  // From the root, a relative path could name the data directory of another node.
-  if (!path.isAbsolute(dataDir)) return () => undefined;
+export function leaveRemovedWorkingDirectory(): () => void {
   // The event comes in the turn that creates the thread. The thread asks for the directory when it has loaded.
   const onThread = (): void => {
-    if (isRemoved()) process.chdir(path.parse(dataDir).root);
+    if (isRemoved()) process.chdir(path.sep);
   };
   process.on('worker', onThread);
   return () => void process.off('worker', onThread);

@@ -7,6 +7,7 @@ import { parseAddresses, parseMembers } from '../../replication/cluster/members/
 import { parseMirrorPrefixes, parseSourceAddresses } from './mirror.js';
 import type { OptionDefinition } from './option-definition.js';
 import {
+  absolutePath,
   anyText,
   checkAllowed,
   durationMs,
@@ -15,6 +16,7 @@ import {
   matching,
   mebibytes,
   oneOf,
+  optionalPath,
   parseHosts,
   parseNetworks,
   parsePartitionCount,
@@ -43,8 +45,8 @@ function optionalText(flag: string, help: string, placeholder: string) {
 }
 
 /** An option that names a file, and is '' when it is not given. */
-function optionalFile(flag: string, help: string, placeholder = '<file>') {
-  return { ...optionalText(flag, help, placeholder), isPath: true } as const;
+function optionalFile(flag: string, help: string) {
+  return { ...optionalText(flag, help, '<file>'), parse: optionalPath, isPath: true } as const;
 }
 
 /** All options, in the order of `--help`. */
@@ -61,7 +63,7 @@ export const OPTIONS = {
     placeholder: '<path>',
     defaultText: './data',
     help: 'directory for all data; each node needs its own',
-    parse: matching(/./, 'a path'),
+    parse: absolutePath,
     isPath: true,
   },
   host: {
@@ -332,7 +334,7 @@ export const OPTIONS = {
     defaultText: '',
     help: "connect to the source with TLS: certificate of the authority that signed the source's certificate (PEM)",
     // An empty text, as from a variable that is not set, must not turn TLS off.
-    parse: matching(/\S/, 'a path'),
+    parse: absolutePath,
     isPath: true,
   },
   mirrorMaxStalenessMs: {
@@ -403,7 +405,7 @@ export const OPTIONS = {
     defaultText: '',
     help: 'encrypt the data directory with the keys in this file, one per line, from `cairn key new`; the first key encrypts new data, and all keys decrypt',
     // An empty text, as from a variable that is not set, must not turn encryption off.
-    parse: matching(/\S/, 'a path'),
+    parse: absolutePath,
     isPath: true,
   },
   encryptionKeyCommand: {
@@ -449,12 +451,16 @@ export const OPTIONS = {
       'and rights. After that it rejects requests; "never" keeps serving without a limit',
     parse: (text: string) => (text === 'never' ? Infinity : durationMs(10_000)(text)),
   },
-  jwtKeys: optionalFile(
-    'jwt-keys',
-    'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience. ' +
+  jwtKeys: {
+    flag: 'jwt-keys',
+    placeholder: '<file|url>',
+    defaultText: '',
+    help:
+      'public keys (JWKS) of another issuer whose tokens this node accepts; needs --jwt-issuer and --jwt-audience. ' +
       'Turns authentication on in a cluster that has no users yet',
-    '<file|url>',
-  ),
+    parse: (text: string) => (/^https?:\/\//i.test(text) ? text : optionalPath(text)),
+    isPath: true,
+  },
   jwtIssuer: optionalText('jwt-issuer', 'required "iss" claim of tokens that --jwt-keys verifies', '<issuer>'),
   jwtAudience: optionalText('jwt-audience', 'required "aud" claim of tokens that --jwt-keys verifies', '<audience>'),
   jwtRolesClaim: optionalText(

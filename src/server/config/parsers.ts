@@ -1,6 +1,8 @@
 // A parser turns the text of an option into its value, or throws an Error that names what was
 // expected and what was found.
 
+import { existsSync, realpathSync } from 'node:fs';
+import path from 'node:path';
 import { commaList } from '../../base/comma-list.js';
 import { hostName } from '../../base/host-name.js';
 import { parseNetwork } from '../../base/ip-networks.js';
@@ -41,6 +43,19 @@ export function matching(pattern: RegExp, expected: string): Parser<string> {
     throw new Error(`expected ${expected}, found ${JSON.stringify(text)}`);
   };
 }
+
+/**
+ * A node outlives its working directory, such as the folder of an old release, so its paths must not lead through that
+ * directory. Symbolic links stay in the path, because certificates are renewed by replacing a link.
+ */
+export function absolutePath(text: string): string {
+  if (text.trim() === '') throw new Error(`expected a path, found ${JSON.stringify(text)}`);
+  // After a symbolic link, `..` is the parent of the link's target, which only the file system knows.
+  const [, upwards = '', rest = ''] = /^((?:.*\/)?\.\.)(?:\/+(.*))?$/s.exec(text) ?? [];
+  return existsSync(upwards) ? path.resolve(realpathSync.native(upwards), rest) : path.resolve(text);
+}
+
+export const optionalPath: Parser<string> = (text) => (text === '' ? '' : absolutePath(text));
 
 export function parseHosts(text: string): string[] {
   return commaList(text).map((entry) => {

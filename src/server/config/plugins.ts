@@ -6,7 +6,7 @@ import { homedir } from 'node:os';
 import { commaList } from '../../base/comma-list.js';
 import type { PluginDefinition } from '../../ports/plugins.js';
 import { nearestOption } from './option-names.js';
-import { integerIn } from './parsers.js';
+import { absolutePath, integerIn } from './parsers.js';
 
 const MAX_PLUGINS = 32;
 const DEFAULT_MEMORY_MB = 256;
@@ -87,7 +87,7 @@ function withSettings(plugin: PluginDefinition, settings: unknown): PluginDefini
     name: plugin.name,
     module: read('module', pathOf, plugin.module),
     options: read('options', optionsOf, plugin.options),
-    tokenFile: read('token-file', pathOf, plugin.tokenFile),
+    tokenFile: read('token-file', (value) => absolutePath(pathOf(value)), plugin.tokenFile),
     memoryMb: read('memory-mb', memoryMbOf, plugin.memoryMb),
   };
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { Config } from '../../../src/server/config/options.js';
 import { loadConfig } from '../../../src/server/config/load.js';
@@ -35,10 +35,16 @@ test('text is read as it was written', (t) => {
   enter(t);
   for (const text of ['007', '1.10', 'no', 'True', '1e3', '0x10', '123456789012345678901234567890']) {
     const { nodeId, dataDir, warnings } = read(`node-id: &id ${text}\ndata-dir: *id\n`);
-    assert.deepEqual([nodeId, dataDir, warnings], [text, text, '']);
+    assert.deepEqual([nodeId, dataDir, warnings], [text, resolve(text), '']);
   }
   const { dataDir, auditLog } = read('data-dir: ~/cairn-test-absent\naudit-log: a/~/b\n');
-  assert.deepEqual([dataDir, auditLog], [`${homedir()}/cairn-test-absent`, 'a/~/b']);
+  assert.deepEqual([dataDir, auditLog], [`${homedir()}/cairn-test-absent`, resolve('a/~/b')]);
+});
+
+test("the path of a plugin's token is resolved at once, although the file may appear later", (t) => {
+  enter(t);
+  const [plugin] = read('plugins:\n  bank: { module: bank, token-file: bank.token }').plugins;
+  assert.deepEqual([plugin!.module, plugin!.tokenFile], ['bank', resolve('bank.token')]);
 });
 
 test('numbers and switches may have any notation of YAML', (t) => {
@@ -74,7 +80,7 @@ test('a mark, UTF-16 and every line end give the same options', (t) => {
     const text = ['\ufeff# mine', 'node-id: n7', 'data-dir: müller', ''].join(end);
     for (const content of [text, Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
       const { nodeId, dataDir, warnings } = read(content);
-      assert.deepEqual([nodeId, dataDir, warnings], ['n7', 'müller', '']);
+      assert.deepEqual([nodeId, dataDir, warnings], ['n7', resolve('müller'), '']);
     }
   }
 });
@@ -86,7 +92,7 @@ test('bytes that are not UTF-8 are refused in a value, unless a node has run wit
   const content = Buffer.from('node-id: n7\ndata-dir: müller\n', 'latin1');
   assert.throws(() => read(content), problem);
   makeDataDirectory('m\ufffdller', 'n7');
-  assert.equal(read(content).dataDir, 'm\ufffdller');
+  assert.equal(read(content).dataDir, resolve('m\ufffdller'));
   assert.match(read(content).warnings, problem);
 });
 
@@ -95,14 +101,14 @@ test('the directory, the files and the name that an earlier release used stay, w
   makeDataDirectory('~/x', '7');
   makeFile('~/audit.log');
   const config = read('node-id: 007\ndata-dir: ~/x\naudit-log: ~/audit.log\nallow-host: [a.test]\n');
-  assert.deepEqual([config.nodeId, config.dataDir, config.auditLog], ['7', '~/x', '~/audit.log']);
+  assert.deepEqual([config.nodeId, config.dataDir, config.auditLog], ['7', resolve('~/x'), resolve('~/audit.log')]);
   assert.match(config.warnings, /data-dir: continuing with "\.\/~\/x"/);
   assert.match(config.warnings, /node-id: continuing with "7", .* not with "007"/);
   assert.equal(read('node-id: "7"\ndata-dir: "./~/x"\n').warnings, '', 'the advice ends the warning');
 
   makeDataDirectory('2024.1', '1.1');
   assert.equal(read('node-id: 1.10\n', { 'data-dir': '2024.1' }).nodeId, '1.1');
-  assert.equal(read('data-dir: 2024.10\n').dataDir, '2024.1');
+  assert.equal(read('data-dir: 2024.10\n').dataDir, resolve('2024.1'));
   makeDataDirectory('new', '007');
   assert.equal(read('node-id: 007\ndata-dir: new\n').nodeId, '007');
   assert.equal(read('node-id: 007\ncluster: 7=a:1,8=b:1\n').nodeId, '7', 'with a new disk');
@@ -113,10 +119,10 @@ test('options that an earlier release took for a comment stay ignored for its di
   const content = '# mine\rdata-dir: mine\rpartitions: 1\r';
   makeDataDirectory('data', 'n1');
   const config = read(content);
-  assert.deepEqual([config.dataDir, config.partitions], ['./data', 0]);
+  assert.deepEqual([config.dataDir, config.partitions], [resolve('data'), 0]);
   assert.match(config.warnings, /data-dir, partitions are ignored/);
   assert.equal(read('# mine\rpartitions: 1\r').partitions, 0);
   assert.equal(read('# mine\rpartitions: 64\rhttp-port: 1\r').httpPort, 1, 'they fit the directory');
   makeDataDirectory('mine', 'n1', 1);
-  assert.equal(read(content).dataDir, 'mine');
+  assert.equal(read(content).dataDir, resolve('mine'));
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { OPTIONS, type OptionName } from '../../../src/server/config/options.js';
@@ -22,7 +22,7 @@ function refusal(flags: Record<string, string>, environment: Record<string, stri
 test('the defaults are those of the contract', () => {
   const config = loadConfig({ flags: {}, environment: {} });
   assert.equal(config.nodeId, 'n1');
-  assert.equal(config.dataDir, './data');
+  assert.equal(config.dataDir, resolve('data'));
   assert.equal(config.host, '127.0.0.1');
   assert.equal(config.advertiseHost, '');
   assert.deepEqual(
@@ -113,6 +113,28 @@ test('a variable that only resembles an option, or that serves one, does not sto
   const command = { CAIRN_ENCRYPTION_KEY: 'k', CAIRN_ENCRYPTION_KEY_COMMAND: 'printenv CAIRN_ENCRYPTION_KEY' };
   loadConfig({ flags: {}, environment: { ...command, CAIRN_NODE_IP: '10.0.0.1', CAIRN_NODE_ID: 'n1' } });
   loadConfig({ flags: { 'data-dir': '/mnt' }, environment: { CAIRN_DATADIR: '/mnt' } });
+});
+
+test('every path is resolved against the working directory, and a URL is left alone', () => {
+  const paths = Object.entries(OPTIONS).filter(([, option]) => 'isPath' in option);
+  for (const [name, { parse }] of paths) assert.equal(parse('a/b'), resolve('a/b'), name);
+  assert.equal(OPTIONS.jwtKeys.parse('https://id.example/keys'), 'https://id.example/keys');
+  assert.equal(OPTIONS.tlsCa.parse(''), '');
+});
+
+test('a resolved path keeps its symbolic links, and names the same file after a link and `..`', (t) => {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'cairn-config-')));
+  t.after(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, 'releases/1'), { recursive: true });
+  symlinkSync('releases/1', join(directory, 'current'));
+  for (const [written, resolved] of [
+    ['current/..data/tls.crt', 'current/..data/tls.crt'],
+    ['current/../data', 'releases/data'],
+    ['current/../../current/data', 'current/data'],
+    ['current/..', 'releases'],
+  ] as const) {
+    assert.equal(OPTIONS.dataDir.parse(`${directory}/${written}`), join(directory, resolved));
+  }
 });
 
 test('the management port may have the number of another port if it has another address', () => {
