@@ -203,7 +203,7 @@ print(etcd.get("/python")[0].decode())`;
     const keepAlive = client.stream('LeaseKeepAlive');
     const watching = await watch(client);
     await node.admin('PUT', '', { enabled: true });
-    for (const stream of [keepAlive, watching]) assert.equal((await stream.status).message, NO_USER.message);
+    for (const stream of [keepAlive, watching]) assert.match((await stream.status).message, /was turned on/);
   });
 
   await t.test('a watch is cancelled when its right is withdrawn', async () => {
