@@ -29,7 +29,8 @@ export function bytesForCopy(
   to: number,
 ): number {
   const furtherChildren = Math.max(0, to / host.groups.length - 1);
-  let neededBytes = SPARE_MEMTABLES * memtableSizeBytes;
+  // A small disk keeps twice its reserve instead, so that the copy does not end the retention holds of consumers.
+  let neededBytes = 2 * engine.space.fitMargin((SPARE_MEMTABLES * memtableSizeBytes) / 2);
   for (const { replicaId } of host.groups.filter(({ isPresent }) => isPresent)) {
     // Every child gets all idempotency records, except for first-write rows.
     const retryBytes =

@@ -133,8 +133,13 @@ export class DiskSpace {
     return (this.#isInReserve ? 0 : this.roomBytes) - reserves * Math.max(0, this.#reserveBytes);
   }
 
+  /** Shrinks a safety margin to fit a small disk, in the same way as the reserve. */
+  fitMargin(bytes: number): number {
+    return Math.min(bytes, MAX_SHARE * this.#maxTableBytes);
+  }
+
   get #reserveBytes(): number {
-    return Math.min(this.#options.reserveBytes ?? -Infinity, MAX_SHARE * this.#maxTableBytes);
+    return this.fitMargin(this.#options.reserveBytes ?? -Infinity);
   }
 
   get #maxTableBytes(): number {

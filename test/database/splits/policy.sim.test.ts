@@ -290,6 +290,17 @@ test('a draining node whose last replica is large causes no split', async () => 
   world.cluster.stopAll();
 });
 
+test('a disk with less free space than eight memtables has room to split a little data', async () => {
+  const memtableSizeBytes = 1 << 20;
+  const world = await founded(3, (host) => configure(host, {}, { memtableSizeBytes }));
+  await fill(world, 2000, (i) => `key:${i}`);
+  for (const { machine } of world.cluster.hosts) machine.disk.capacityBytes = 7 * memtableSizeBytes;
+  await world.run(world.cluster.sleep(20_000));
+  await join(world, 'n4');
+  await world.until('the nodes have split', () => nodesOf(world).every(({ host }) => host.groups.length === 4));
+  world.cluster.stopAll();
+});
+
 test('a cluster warns before a split no longer fits, and then grows by moving to larger disks', async () => {
   const world = await founded(3);
   await fill(world, 600_000, (i) => `key:${i}`);
