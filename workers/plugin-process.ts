@@ -10,6 +10,7 @@ import { NodeRandom } from '../src/platform/node-random.js';
 import { channelToNode } from '../src/platform/plugins/plugin-channel.js';
 import { killGroup } from '../src/platform/child-processes/process-group.js';
 import { SMALL_HEAP } from '../src/platform/threads/worker-heap.js';
+import { leaveRemovedWorkingDirectory } from '../src/platform/threads/working-directory.js';
 import { pluginLog } from '../src/plugins/runtime/plugin-log.js';
 import { PluginRuntime } from '../src/plugins/runtime/plugin-runtime.js';
 import { newClient, newOwnClient } from './plugin-clients.js';
@@ -103,6 +104,7 @@ function run(start: StartMessage): PluginRuntime {
 // systemd sends its signal to every process of a service. The node ends this one after its last call.
 // SIGUSR1 would open the debugger of Node.js.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1']) process.on(signal, () => undefined);
+leaveRemovedWorkingDirectory();
 startWatchdog(Number(process.argv[2]));
 preferForOomKiller();
 registerImportHook();

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
@@ -23,6 +23,13 @@ const SOURCE = `export default async function (plugin) {
   });
 }`;
 
+const THREAD_SOURCE = `import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+export default async function (plugin) {
+  await once(new Worker('', { eval: true }), 'exit');
+  plugin.route('GET', '/pid', async () => ({ pid: process.pid }));
+}`;
+
 interface About {
   readonly pid: number;
   readonly variables: readonly string[];
@@ -40,6 +47,23 @@ test("a module that can't be found ends the start as a wrong option, and leaves 
   const { code, stderr } = await failingServer(['--data-dir', data, '--plugin', 'bank=./absent.mjs']);
   assert.deepEqual([code, existsSync(data)], [2, false]);
   assert.match(stderr, /plugin bank: cannot find the file .*absent\.mjs/);
+});
+
+test('a plugin restarts after the working directory of its node was removed', async (t) => {
+  const [own, directory] = [process.cwd(), temporaryDirectory(t)];
+  const module = join(directory, 'thread.mjs');
+  writeFileSync(module, THREAD_SOURCE);
+  mkdirSync(join(directory, 'release'));
+  process.chdir(join(directory, 'release'));
+  const node = await startServer('../data', ['--plugin', 'a=../thread.mjs']).finally(() => process.chdir(own));
+  afterwards(t, () => node.stop('SIGKILL'));
+  const pidOfPlugin = async (): Promise<number | undefined> =>
+    ((await (await fetch(`${node.url}/api/v1/plugins/a/pid`)).json()) as Partial<About>).pid;
+  await until('the plugin runs', async () => (await pidOfPlugin()) !== undefined);
+  const first = (await pidOfPlugin())!;
+  rmdirSync(join(directory, 'release'));
+  process.kill(first, 'SIGKILL');
+  await until('the plugin runs again', async () => ((await pidOfPlugin()) ?? first) !== first);
 });
 
 test('plugins run without the variables of their node, print into its log, and end their calls when it stops', async (t) => {

@@ -7,11 +7,13 @@ import path from 'node:path';
 /** Changes to the root directory if a thread starts without a working directory. Returns the call that ends this. */
 export function leaveRemovedWorkingDirectory(): () => void {
   // The event comes in the turn that creates the thread. The thread asks for the directory when it has loaded.
-  const onThread = (): void => {
+  const leave = (): void => {
     if (isRemoved()) process.chdir(path.sep);
   };
-  process.on('worker', onThread);
-  return () => void process.off('worker', onThread);
+  // A plugin's process inherits its directory, which may be gone already.
+  leave();
+  process.on('worker', leave);
+  return () => void process.off('worker', leave);
 }
 
 function isRemoved(): boolean {
