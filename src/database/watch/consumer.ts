@@ -11,6 +11,7 @@ import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { MIN_RESERVES_FOR_HOLDS } from '../../storage/space/disk-space.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Watches } from './watches.js';
@@ -34,8 +35,7 @@ export interface StoredHoldLimits extends HoldLimits {
 
 export const DEFAULT_HOLD_LIMITS: StoredHoldLimits = {
   historyMs: 86_400_000,
-  // The second reserve gives compactions the time to drop the history before the node counts as full.
-  minReserves: 2,
+  minReserves: MIN_RESERVES_FOR_HOLDS,
   historyPollMs: 5000,
   warnMs: 3_600_000,
 };

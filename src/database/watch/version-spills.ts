@@ -3,12 +3,11 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Timer } from '../../ports/clock.js';
 import { DiskError, type Disk } from '../../ports/disk.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
-import { DEFAULT_HOLD_LIMITS } from './consumer.js';
 import { coversRanges } from './range-index.js';
 import { ScratchFile } from './scratch-file.js';
 import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpill } from './version-spill.js';
-import type { DiskSpace } from '../../storage/space/disk-space.js';
+import { MIN_RESERVES_FOR_HOLDS, type DiskSpace } from '../../storage/space/disk-space.js';
 
 /** The limits for all spills of a node. */
 const MAX_SPILLS = 64;
@@ -58,7 +57,7 @@ export class VersionSpills {
     try {
       const freeBytes = await engine.space.freeBytes();
       // A spill must not take the room that keeps the retention holds of consumers active.
-      const holdableBytes = engine.space.roomBeyond(DEFAULT_HOLD_LIMITS.minReserves);
+      const holdableBytes = engine.space.roomBeyond(MIN_RESERVES_FOR_HOLDS);
       const spareBytes = holdableBytes < 0 ? freeBytes : Math.min(freeBytes, holdableBytes);
       const maxBytes = Math.min(MAX_SPILLED_BYTES, Math.floor(MAX_SHARE_OF_FREE_SPACE * spareBytes));
       if (this.bytes + index.bytes > maxBytes)

@@ -15,6 +15,11 @@ import type { Ballast } from './ballast.js';
 
 /** On a small disk, the reserve is at most this share of the space that the node can use. */
 const MAX_SHARE = 1 / 3;
+/**
+ * History is held for consumers only while this multiple of the reserve is left. The second reserve gives compactions
+ * the time to drop that history before the node counts as full.
+ */
+export const MIN_RESERVES_FOR_HOLDS = 2;
 const CHECK_MS = 1000;
 /** Free space is low below this multiple of the ballast's size. A disk with more space gets only the start piece. */
 const LOW_SPACE_FACTOR = 32;
