@@ -192,8 +192,8 @@ const ALLOWED: readonly { readonly files: RegExp; readonly modules: readonly str
   { files: /^src\/console\//, modules: 'all' },
   // It tells threads where the native libraries are, and starts no thread.
   { files: /^src\/base\/native-module\.ts$/, modules: ['worker_threads'] },
-  // They read the file that --config names and look at the data directory, once, before anything runs.
-  { files: /^src\/server\/config\/(?:config-file|earlier-reading)\.ts$/, modules: ['fs'] },
+  // They read the file that --config names and look at the paths of the options, once, before anything runs.
+  { files: /^src\/server\/config\/(?:config-file|earlier-reading|parsers)\.ts$/, modules: ['fs'] },
 ];
 
 /**

@@ -49,6 +49,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'replication/cluster/members/join-cluster',
     'server/config/config-file',
     'server/config/earlier-reading',
+    'server/config/parsers',
     'server/node/claim-identity',
     'server/node/discover-options',
     'server/node/integrity/directory-wait',
