@@ -12,7 +12,7 @@ import {
   type Operand,
 } from './filter.js';
 import { timeOrderOf } from './foreign-time.js';
-import { NumberParts } from './number-parts.js';
+import { NumberParts } from '../../codec/number-parts.js';
 import { PathReader } from './path-reader.js';
 import type { PathValues } from './path-values.js';
 import { parsePath } from './path.js';

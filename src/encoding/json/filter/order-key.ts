@@ -4,7 +4,7 @@
 
 import { copyBytes } from '../../../base/bytes.js';
 import { operandText, type Operand } from './filter.js';
-import { NumberParts } from './number-parts.js';
+import { NumberParts } from '../../codec/number-parts.js';
 import type { PathValues } from './path-values.js';
 import { unescapeInto } from './strings.js';
 import { mayBeTime, OrderedText, PLAIN_SPELLING } from './time.js';

@@ -1,7 +1,7 @@
 // One value of a valid JSON text, given by its span without white space around it.
 
 import { parseJsonString } from '../../../base/chosen-names.js';
-import { NumberParts } from './number-parts.js';
+import { NumberParts } from '../../codec/number-parts.js';
 import { compareStrings, hasEscapes } from './strings.js';
 import { compareOrdered, mayBeTime } from './time.js';
 

@@ -7,7 +7,7 @@
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { VarintReader } from '../../codec/varint.js';
 import { decimal } from '../decimal.js';
-import { NumberParts } from '../filter/number-parts.js';
+import { NumberParts } from '../../codec/number-parts.js';
 import { textAt } from '../filter/values.js';
 import { exponentTooLarge, MAX_EXPONENT, numberText } from './number-text.js';
 import { type Measure, MEASURE_BYTES, readSigned, writeSigned, writeUnsigned } from './partial.js';
