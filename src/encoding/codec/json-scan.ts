@@ -1,6 +1,7 @@
 import { NO_BYTES } from '../../base/bytes.js';
 import { parseJsonString } from '../../base/chosen-names.js';
 import { decodeText } from '../../base/decode-text.js';
+import { NumberParts } from './number-parts.js';
 import { CairnError } from '../../base/errors.js';
 
 /** How deep arrays and objects may be nested. `[]` has depth 1. */
@@ -47,7 +48,10 @@ const WORDS_BYTES = 16;
 const MIN_VIEW_BYTES = 128;
 const HIGH_BITS = 0x8080_8080 | 0;
 
-const ASCII = new TextDecoder('latin1');
+const NUMBER = new NumberParts();
+/** The smallest number that rounds to infinity. */
+const OVERFLOW_DIGITS = new TextEncoder().encode(String(2n ** 1024n - 2n ** 970n));
+const OVERFLOW = new NumberParts().read(OVERFLOW_DIGITS, 0, OVERFLOW_DIGITS.length);
 
 /**
  * Checks JSON text (RFC 8259) in one pass, without recursion and without building values. It also
@@ -336,12 +340,11 @@ export class JsonScanner {
       const sign = this.#byte(at + 1);
       at = this.#digits(sign === PLUS || sign === MINUS ? at + 2 : at + 1, 'a digit in the exponent');
     }
-    if (closeLook) {
-      const text = ASCII.decode(this.#bytes.subarray(from, at));
-      if (!Number.isFinite(Number(text))) {
-        const found = text.length > 40 ? `${text.slice(0, 40)}... (${text.length} characters)` : text;
-        this.#refuse(from, 'a number within the range of a 64-bit double', found);
-      }
+    // `Number` would need a string, and a request may have millions of numbers.
+    if (closeLook && NUMBER.read(this.#bytes, integerStart, at).compare(OVERFLOW) >= 0) {
+      const text = this.#text(from, at);
+      const found = text.length > 40 ? `${text.slice(0, 40)}... (${text.length} characters)` : text;
+      this.#refuse(from, 'a number within the range of a 64-bit double', found);
     }
     return at;
   }

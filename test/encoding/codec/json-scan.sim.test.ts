@@ -196,6 +196,13 @@ test('numbers that a double can hold are accepted however long they are', () => 
   }
 });
 
+test('a number is refused exactly if it rounds to infinity', () => {
+  const overflow = 2n ** 1024n - 2n ** 970n;
+  const texts = ['0e999', '0.01e310', '0.2e309', '1e-999', '1.797693134862315807e308', '1.797693134862315808e308'];
+  for (const text of [...texts, `${overflow}`, `-${overflow}`, `${overflow - 1n}.9`, `1e${'9'.repeat(400)}`])
+    assert.equal(problem(text) === null, Number.isFinite(Number(text)), text);
+});
+
 test('every refusal says the offset, what was expected and what was found', () => {
   for (const [text, expected] of [
     ['', 'offset 0: expected a value, found the end of the text'],
