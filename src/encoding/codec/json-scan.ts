@@ -50,7 +50,7 @@ const HIGH_BITS = 0x8080_8080 | 0;
 
 const NUMBER = new NumberParts();
 /** The smallest number that rounds to infinity. */
-const OVERFLOW_DIGITS = new TextEncoder().encode(String(2n ** 1024n - 2n ** 970n));
+const OVERFLOW_DIGITS = Buffer.from(String(2n ** 1024n - 2n ** 970n));
 const OVERFLOW = new NumberParts().read(OVERFLOW_DIGITS, 0, OVERFLOW_DIGITS.length);
 
 /**
