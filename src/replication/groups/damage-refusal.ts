@@ -22,6 +22,12 @@ export async function unlessDamaged<T>(groups: readonly Group[], read: T | Promi
   }
 }
 
+/** Whether the leader is not ready only for the requests that read a damaged table. */
+export function isDamageRefusal({ extra }: CairnError): boolean {
+  return extra?.['isDamaged'] === true;
+}
+
 function beingRepaired({ name }: Group): CairnError {
-  return new CairnError('not_ready', `a replica of ${name} is damaged and is waiting to be repaired; retry`);
+  const problem = `a replica of ${name} is damaged and is waiting to be repaired; retry`;
+  return new CairnError('not_ready', problem, { extra: { isDamaged: true } });
 }

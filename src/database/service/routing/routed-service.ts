@@ -238,8 +238,10 @@ export class RoutedService implements Service {
       }
     }
     const call = this.#splitting.callOf(partition, this.#router.deadlineMs(), command, done);
-    if (refusal === null) this.#router.start(call);
-    else this.#router.refused(call, refusal, this.nodeId);
+    if (refusal === null) return this.#router.start(call);
+    // The refusal closes the lane, or the next write would take the hot path, where the leader may be ready by then.
+    call.endAttempt = this.#router.lanes[partition]!.begin(this.nodeId);
+    this.#router.refused(call, refusal, this.nodeId);
   }
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {

@@ -13,6 +13,7 @@ import { bugPlanted } from '../../../base/mutations.js';
 import type { PartitionLeader, PartitionMap } from '../../../replication/cluster/partition-map.js';
 import { HotResponseReader } from '../../../encoding/codec/client-hot-codec.js';
 import { decodeResponse, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import { isDamageRefusal } from '../../../replication/groups/damage-refusal.js';
 import type { PeerCall } from '../../../replication/peers/rpc.js';
 import type { Clock } from '../../../ports/clock.js';
 import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
@@ -270,8 +271,10 @@ export class Router {
     call.timer?.cancel();
     call.timer = null;
     if (call.isEnded) return;
-    // A leader that stays not ready for one write may accept others, for example if one of its tables is damaged.
-    call.isSetAside = error.code === 'not_ready' && call.lastError?.code === 'not_ready';
+    // A leader with a damaged table may accept other writes. Every other refusal applies to all writes of the lane, so
+    // they wait in their order.
+    const staysNotReady = error.code === 'not_ready' && call.lastError?.code === 'not_ready';
+    call.isSetAside = staysNotReady && (isDamageRefusal(error) || !call.holdsLane);
     call.endAttempt?.(!call.isSetAside);
     call.endAttempt = null;
     this.stats.retries++;

@@ -1,5 +1,6 @@
-// While leadership moves, the old leader rejects writes, and so does the new leader until it is ready. If each write
-// were retried by itself, a later write could pass an earlier one (rule one-client-keeps-its-order).
+// While leadership moves, the old leader rejects writes, and so does the new leader until it is ready. So does a source
+// that waits for its standby. If each write were retried by itself, a later write could pass an earlier one (rule
+// one-client-keeps-its-order).
 //
 // So the writes of a partition wait in one queue, in the order of their arrival. They go to another node only after all
 // earlier attempts have returned. That node first gets one write, and the others follow when it has accepted that write.
