@@ -115,7 +115,7 @@ export const MUTATIONS = {
   'log-bad-tag-is-torn': 'a log record with a wrong tag is cut like a torn tail',
   'log-old-keys-stay': 'an idle node keeps its log segments under old keys',
   'log-hard-state-not-copied': 'the log gives back a segment without copying its terms and votes',
-  'store-session-write-passes': "a write passes its session's earlier write that waits for the disk",
+  'store-session-write-passes': "a write passes its session's earlier write that waits at the leader",
   'routing-abandoned-repeated': 'a write is tried again after its caller has gone',
   'routing-unknown-retried': 'a write that another node may have executed is sent again',
   'server-expired-before-decided': 'a get says "expired" while a write from before the expiry may still commit',

@@ -17,9 +17,8 @@ import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Timer } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
-import type { Done } from '../commands/command.js';
 import { BY_KEY_BYTES } from '../commands/key.js';
-import { keyLocked, type LockTable, type Verdict } from '../writes/lock-table.js';
+import { keyLocked, type LockTable, type ResumeWrite, type Verdict } from '../writes/lock-table.js';
 import { workSpecOf, type Work, type Age } from '../writes/step.js';
 import { ATTEMPTS, isYounger, type Attempt } from './attempt.js';
 import type { OpenIntent } from './open-record.js';
@@ -32,7 +31,7 @@ import type { IntentHeader } from './records.js';
 interface Waiting {
   readonly group: Group;
   readonly work: Work;
-  readonly done: Done;
+  readonly resume: ResumeWrite;
   readonly sinceMs: number;
   readonly bytes: number;
   readonly timer: Timer;
@@ -90,7 +89,6 @@ export class LeaderLocks implements LockTable {
   onWait: () => void = () => undefined;
   /** Called with the time that each write has waited. */
   onWaited: (durationMs: number) => void = () => undefined;
-  resume: LockTable['resume'] = () => undefined;
 
   constructor(options: LeaderLocksOptions) {
     this.#options = options;
@@ -259,24 +257,22 @@ export class LeaderLocks implements LockTable {
     return this.#options.records.refusal(partition);
   }
 
-  wait(group: Group, work: Work, done: Done, sinceMs?: number): CairnError | null {
+  wait(group: Group, work: Work, sinceMs: number, resume: ResumeWrite): CairnError | null {
     const { clock } = this.#options;
     const bytes = workSpecOf(work).bytes(work);
     const refusal = this.quota.refusal(bytes);
     if (refusal !== null) return refusal;
-    const nowMs = clock.monotonicMs();
-    const beganMs = sinceMs ?? nowMs;
     const maxWaitMs = work.kind === 'step' ? work.maxWaitMs : this.maxWaitMs;
-    const timer = clock.setTimer(Math.max(0, beganMs + maxWaitMs - nowMs), () => {
+    const timer = clock.setTimer(Math.max(0, sinceMs + maxWaitMs - clock.monotonicMs()), () => {
       this.#leave(waiting);
-      const waitedMs = Math.round(clock.monotonicMs() - beganMs);
-      done(keyLocked(`other transactions have kept ${this.lockedKeyText(group, work)} locked for ${waitedMs} ms`));
+      const waitedMs = Math.round(clock.monotonicMs() - sinceMs);
+      resume(keyLocked(`other transactions have kept ${this.lockedKeyText(group, work)} locked for ${waitedMs} ms`));
     });
-    const waiting: Waiting = { group, work, done, sinceMs: beganMs, bytes, timer, isOver: false };
+    const waiting: Waiting = { group, work, resume, sinceMs, bytes, timer, isOver: false };
     const { waiting: all, waitingWithRanges } = this.#use(group.partition);
     if (hasRanges(work)) waitingWithRanges.add(waiting);
     let position = all.length;
-    while (position > 0 && all[position - 1]!.sinceMs > beganMs) position--;
+    while (position > 0 && all[position - 1]!.sinceMs > sinceMs) position--;
     all.splice(position, 0, waiting);
     this.quota.add(bytes);
     this.onWait();
@@ -309,8 +305,7 @@ export class LeaderLocks implements LockTable {
     for (const each of [...waiting.filter((one) => !locksKeys(one)), ...waiting.filter(locksKeys)]) {
       // A resumed write can resolve intents, which calls this again.
       if (each.isOver) continue;
-      const { work, done, sinceMs } = each;
-      if (group.isServing && this.judge(group, work) === 'wait') continue;
+      if (group.isServing && this.judge(group, each.work) === 'wait') continue;
       if (resumed++ === RESUMED_AT_ONCE) {
         own.isResuming = true;
         this.#options.clock.defer(() => {
@@ -320,7 +315,7 @@ export class LeaderLocks implements LockTable {
         break;
       }
       this.#leave(each);
-      this.resume(group, work, done, sinceMs);
+      each.resume(null);
     }
     own.waiting = own.waiting.filter(({ isOver }) => !isOver);
   }

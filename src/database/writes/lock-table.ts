@@ -8,6 +8,9 @@ import type { Evaluation, Work } from './step.js';
  */
 export type Verdict = 'free' | 'wait' | 'refuse';
 
+/** Ends a wait for locks: with null if the write may be evaluated again, otherwise with the error of the timeout. */
+export type ResumeWrite = (timeout: CairnError | null) => void;
+
 /** What the writer needs to know of the keys that transactions have locked. */
 export interface LockTable {
   /** False while no partition has a lock or a waiting write. Then `judge` may be skipped. */
@@ -15,8 +18,6 @@ export interface LockTable {
   /** How long a client's write may wait for its keys. */
   readonly maxWaitMs: number;
   readonly resolves: DeferredResolves;
-  /** Tries a waiting write again. The writer sets it. */
-  resume: (group: Group, work: Work, done: Done, sinceMs: number) => void;
   /** Returns why no write of the partition can be judged now, or null. */
   refusal(group: Group): CairnError | null;
   /**
@@ -27,9 +28,9 @@ export interface LockTable {
   lockedKeyText(group: Group, work: Work): string;
   /**
    * Queues the work until its keys are free. Returns why it can't wait, or null. `sinceMs` is when
-   * it began to wait, if it has waited before.
+   * it first began to wait.
    */
-  wait(group: Group, work: Work, done: Done, sinceMs?: number): CairnError | null;
+  wait(group: Group, work: Work, sinceMs: number, resume: ResumeWrite): CairnError | null;
 }
 
 /** Intents whose resolution waits to share the entry of another write. */

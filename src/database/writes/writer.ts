@@ -9,7 +9,7 @@
 // again. Each entry gets a new revision, which is the MVCC timestamp of its rows.
 
 import { AssertionFailure } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { Semaphore } from '../../base/semaphore.js';
@@ -26,8 +26,9 @@ import type { Engine } from '../../storage/engine/engine.js';
 import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { EntryDone, Group } from '../../replication/groups/group.js';
-import { onlyDeletes } from '../../replication/groups/host/proposing.js';
+import { handingOver, onlyDeletes } from '../../replication/groups/host/proposing.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
+import { NO_MEMBER } from '../../replication/raft/entry.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
@@ -47,7 +48,7 @@ import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { PatchAdmission } from './patch-admission.js';
 import { RangeCheck } from './range-check.js';
-import { SessionOrder } from './session-order.js';
+import { SessionOrder, type QueuedWrite, type TurnEnd } from './session-order.js';
 import { addsData, changesUserKeysAnew, workSpecOf, type Work } from './step.js';
 import type { WriteLatches } from './timed-latches.js';
 import type { ValueValidator } from './value-validator.js';
@@ -61,6 +62,10 @@ const MAX_REPEATS = 16;
 const LONG_BATCH_STEPS = 2_000_000;
 /** This many writes of all partitions may wait for latches. Further writes are rejected. */
 const MAX_LATCHED_WRITES = 16_384;
+/** A forwarded write waits for its session's turn for at most this many lock timeouts, which is about a minute. */
+const MAX_FORWARDED_TIMEOUTS = 8;
+/** A write that keeps its turn under overload is evaluated again after this time. */
+const OVERLOAD_PAUSE_MS = 50;
 /** This many writes may hold the rows of their ranges at the same time. */
 export const MAX_RANGE_WRITES = 4;
 /** This many transactions may scan their compared ranges at the same time. Each scan holds blocks of the cache. */
@@ -92,6 +97,12 @@ export interface WriterOptions extends WriteLimits, Pick<ExpiryCleanupOptions, '
 /** Why work was not taken. 'locked': a transaction has one of its keys. Nothing has happened. */
 type NotTaken = CairnError | NeedsFetch | 'locked';
 
+interface WaitingWrite extends QueuedWrite {
+  readonly group: Group;
+  /** Work keeps its finished scan while it waits for a lock, or it could meet another lock after each new scan. */
+  rangeCheck: RangeCheck | null;
+}
+
 /** Executes commands and steps on partitions that this node leads. */
 export class Writer {
   readonly idempotency: Idempotency;
@@ -105,8 +116,6 @@ export class Writer {
   readonly #clock: Clock;
   readonly #rangePermits = new Semaphore(MAX_RANGE_WRITES);
   readonly #checkPermits = new Semaphore(MAX_RANGE_CHECKS);
-  /** Work keeps its finished scan while it waits for a lock, or it could meet another lock after each new scan. */
-  readonly #keptChecks = new WeakMap<Work, RangeCheck>();
   readonly #rangeSlice: SliceScheduler;
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
@@ -134,14 +143,13 @@ export class Writer {
     this.#patches = new PatchAdmission(clock, queuePool);
     const latchQuota = queuePool.quota('writes that wait for earlier writes to their keys', MAX_LATCHED_WRITES);
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, latchQuota);
-    this.#sessionOrder = new SessionOrder(clock, latchQuota);
+    this.#sessionOrder = new SessionOrder(clock, latchQuota, MAX_FORWARDED_TIMEOUTS * locks.maxWaitMs);
     this.#expiryCleanup = new ExpiryCleanup(options, (partition, step) => this.execute(partition, step));
     this.#locks = locks;
     this.#validator = validator;
     this.#seals = seals;
     this.#memory = memory;
     this.#maxFetchedBytes = MAX_FETCHED_MULTIPLE * Math.max(memory.maxBytes, MAX_READ_BYTES);
-    locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
   }
 
   /** The index rows in all entries that this writer has appended, deletions included. */
@@ -164,15 +172,23 @@ export class Writer {
   write(partition: number, work: Work, done: Done): CairnError | null {
     const group = this.#host.groups[partition]!;
     const spec = workSpecOf(work);
-    const refusal = this.#host.refusalFor(group) ?? spec.validate(work, this.limits);
+    // The node may take writes again when the turn of this write comes.
+    const closed = this.#host.refusalFor(group);
+    const refusal = closed === null || this.#sessionOrder.isBehind(work) ? spec.validate(work, this.limits) : closed;
     if (refusal !== null) return refusal;
     if (!this.#mustQueue(work)) {
       const outcome = this.#attempt(group, work, null, done);
-      if (outcome === 'locked') return this.#locks.wait(group, spec.own(work), done);
-      if (outcome !== 'needs-fetch') return outcome;
+      if (outcome === null || outcome instanceof CairnError) return outcome;
     }
-    void this.#fetchAndEvaluate(group, spec.own(work), done);
-    return null;
+    const write: WaitingWrite = {
+      group,
+      work: spec.own(work),
+      done,
+      turn: null,
+      blockedSinceMs: null,
+      rangeCheck: null,
+    };
+    return this.#sessionOrder.enqueue(write, () => void this.#fetchAndEvaluate(write));
   }
 
   /**
@@ -251,7 +267,7 @@ export class Writer {
     if (rows.length > this.limits.maxEntryBytes) return tooLarge(rows.length, this.limits.maxEntryBytes);
     if (rows.count === 0) {
       if (onlyEntry) return 'needs-fetch';
-      this.#answerFromState(group, revision, state.isUnapplied, outcome, done);
+      this.#answerFromState(group, work, revision, state.isUnapplied, outcome, done);
       return null;
     }
     const unread = work.kind === 'step' ? null : state.unreadUserKeys();
@@ -281,6 +297,8 @@ export class Writer {
   #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
     const closed = this.readOnly ?? this.hold?.() ?? null;
     if (closed !== null && changesUserKeysAnew(work)) return closed;
+    // A command that appends nothing would succeed, and so pass the earlier writes that the handover has rejected.
+    if (group.raft.transferee !== NO_MEMBER && work.kind !== 'step') return handingOver();
     if (!this.#host.proposing.hasRoom(group) && addsData(work)) return onlyDeletes();
     const locks = this.#locks;
     const unread = locks.refusal(group);
@@ -335,26 +353,22 @@ export class Writer {
 
   /**
    * Evaluates in the same step in which the state is known. Even one microtask in between could let
-   * another write in. The first round only finds out what has to be read from disk. `waitedSinceMs`
-   * is when the work began to wait for a lock.
+   * another write in. The first round only finds out what has to be read from disk. A later call may
+   * continue the write, which keeps its session's turn until then.
    */
-  async #fetchAndEvaluate(
-    group: Group,
-    work: Work,
-    done: Done,
-    waitedSinceMs?: number,
-    isRetry = false,
-  ): Promise<void> {
+  async #fetchAndEvaluate(write: WaitingWrite, isRetry = false): Promise<void> {
+    const { group, work, done } = write;
     const spec = workSpecOf(work);
     const fetched = new Fetched(group.trackedReads);
-    if (waitedSinceMs !== undefined) fetched.rangeCheck = this.#keptChecks.get(work) ?? null;
-    const turn = this.#sessionOrder.acquire(work, this.#maxQueuedMs(work));
+    fetched.rangeCheck = write.rangeCheck;
+    write.rangeCheck = null;
+    const beganMs = this.#clock.monotonicMs();
+    let end: TurnEnd | 'continued' = 'ended';
     let latches: WriteLatches | null = null;
     try {
       for (let fetches = 0, repeats = 0; repeats <= MAX_REPEATS; fetches++) {
         const { rowCount } = fetched;
         try {
-          if (fetches === 0 && turn?.acquired) await turn.acquired;
           const keys = fetches === 0 ? this.#checkLatches.contendedKeys(work) : this.#validator.uncheckedKeys;
           if (keys.length > 0) latches = this.#checkLatches.acquire(work, keys, latches);
           // After a wait the keys have other values, so the last evaluation is of no use.
@@ -363,9 +377,10 @@ export class Writer {
           if (this.#lacksTime(work)) await this.#patches.wait(spec.bytes(work), this.#maxQueuedMs(work));
         } catch (error) {
           // A repair or a compaction may have replaced the damaged table during the read.
-          const mayBeReadable = isCorruption(error) && !group.raft.isDamaged && !isRetry;
-          if (mayBeReadable) void this.#fetchAndEvaluate(group, work, done, waitedSinceMs, true);
-          else done(refusalIfDamaged([group], asCairnError(error)));
+          if (isCorruption(error) && !group.raft.isDamaged && !isRetry) {
+            end = 'continued';
+            void this.#fetchAndEvaluate(write, true);
+          } else end = this.#rejectOrPause(write, refusalIfDamaged([group], asCairnError(error)), beganMs);
           return;
         }
         const share = fetched.memory?.share;
@@ -381,36 +396,46 @@ export class Writer {
           fetched.memory = null;
           return;
         }
-        const failure = refusal === 'locked' ? this.#waitForLocks(group, work, fetched, done, waitedSinceMs) : refusal;
+        const failure = refusal === 'locked' ? this.#waitForLocks(write, fetched) : refusal;
         if (failure !== 'needs-fetch') {
-          if (failure !== null) done(failure);
+          end = failure === null ? 'continued' : this.#rejectOrPause(write, failure, beganMs);
           return;
         }
         if (fetched.rowCount === rowCount) repeats++;
       }
-      done(
-        new CairnError(
-          'overloaded',
-          'nothing was written, because other writes kept changing the keys while they were read from disk; retry',
-        ),
-      );
+      const problem = 'nothing was written, because other writes kept changing the keys while they were read from disk';
+      end = this.#rejectOrPause(write, new CairnError('overloaded', `${problem}; retry`), beganMs);
     } finally {
       fetched.close();
       this.#checkLatches.release(latches);
-      this.#sessionOrder.release(turn);
+      if (end !== 'continued') this.#sessionOrder.endTurn(write, end);
     }
   }
 
-  #waitForLocks(group: Group, work: Work, fetched: Fetched, done: Done, sinceMs?: number): CairnError | null {
-    const check = fetched.rangeCheck;
-    if (check === null) return this.#locks.wait(group, work, done, sinceMs);
-    const closeAndAnswer: Done = (outcome) => {
-      check.close();
-      done(outcome);
-    };
-    const refusal = this.#locks.wait(group, work, closeAndAnswer, sinceMs);
+  /**
+   * Small patches of a large value fill the log faster than a disk writes it. If such a write were rejected, the next
+   * write of its chain could find room and pass it. So the write waits for room, as long as it would wait for a lock.
+   */
+  #rejectOrPause(write: WaitingWrite, error: CairnError, beganMs: number): TurnEnd | 'continued' {
+    const mayPause = error.code === 'overloaded' && this.#sessionOrder.hasSuccessor(write);
+    if (mayPause && this.#clock.monotonicMs() < (write.blockedSinceMs ??= beganMs) + this.#locks.maxWaitMs) {
+      this.#clock.setTimer(OVERLOAD_PAUSE_MS, () => void this.#fetchAndEvaluate(write));
+      return 'continued';
+    }
+    write.done(error);
+    return mayPause ? 'timed-out' : 'ended';
+  }
+
+  #waitForLocks(write: WaitingWrite, fetched: Fetched): CairnError | null {
+    write.blockedSinceMs ??= this.#clock.monotonicMs();
+    const refusal = this.#locks.wait(write.group, write.work, write.blockedSinceMs, (timeout) => {
+      if (timeout === null) return void this.#fetchAndEvaluate(write);
+      write.rangeCheck?.close();
+      write.done(timeout);
+      this.#sessionOrder.endTurn(write, 'timed-out');
+    });
     if (refusal !== null) return refusal;
-    this.#keptChecks.set(work, check);
+    write.rangeCheck = fetched.rangeCheck;
     fetched.rangeCheck = null;
     return null;
   }
@@ -484,7 +509,14 @@ export class Writer {
    * commit fence at an earlier timestamp, the answer waits as a write would (rule
    * scans-hold-later-commits).
    */
-  #answerFromState(group: Group, timestamp: Revision, isUnapplied: boolean, outcome: Outcome, done: Done): void {
+  #answerFromState(
+    group: Group,
+    work: Work,
+    timestamp: Revision,
+    isUnapplied: boolean,
+    outcome: Outcome,
+    done: Done,
+  ): void {
     const host = this.#host;
     const bound = host.raiseClockDurably(timestamp);
     const answer = (late: CairnError | null): void => done(late ?? outcome);
@@ -499,10 +531,25 @@ export class Writer {
         if (isUnapplied && !bugPlanted('server-refusal-before-commit')) await host.whenReached(group, lastIndex);
         return group.raft.term === term ? null : host.notServing(group);
       };
-      settled().then(answer, failed);
+      const isOrdered = work.kind !== 'step' && work.retry?.by === 'session';
+      void settled()
+        .catch(asCairnError)
+        .then((error) => {
+          if (!isOrdered || error?.code !== 'not_leader') return answer(error);
+          // A retry would follow the later writes of the session. If the entry after the evaluation commits, it shows as
+          // much as the round. If it is discarded, the later writes are retried too.
+          return this.#commits(group, lastIndex + 1, term).then((isCommitted) => answer(isCommitted ? null : error));
+        });
     } else if (bound !== null) void bound.then(() => host.afterUnapplied(group, answer), failed);
     else if (isUnapplied && group.pendingCount > 0) host.afterUnapplied(group, answer);
     else queueMicrotask(() => answer(null));
+  }
+
+  /** Whether this node has appended an entry at the index in that term, and the entry commits in time. */
+  async #commits(group: Group, index: number, term: number): Promise<boolean> {
+    if (group.raft.termAt(index) !== term) return false;
+    await this.#host.whenReached(group, index)?.catch(errorOrThrow);
+    return group.appliedIndex >= index && group.raft.termAt(index) === term;
   }
 }
 

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { plainPut } from '../../../src/database/commands/put.js';
-import type { Put } from '../../../src/database/commands/command.js';
 import { keyName, hashKey } from '../../../src/database/commands/key.js';
 import { LeaderLocks } from '../../../src/database/transactions/leader-locks.js';
 import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
@@ -16,7 +15,6 @@ const group = { partition: 0, isServing: true, raft: { term: 1 } } as unknown as
 /** Locks of one partition whose only key is locked until `free` is called. */
 function lockedWorld(): {
   locks: LeaderLocks;
-  resumed: number[];
   end: (term: number) => void;
   free: () => void;
   machine: SimMachine;
@@ -36,18 +34,17 @@ function lockedWorld(): {
     requestTimeoutMs: 10_000,
     queuePool: new QueuePool(16 << 20),
   });
-  const resumed: number[] = [];
-  locks.resume = (_group, work) => void resumed.push(Number(Buffer.from((work as Put).value).toString()));
   const end = (term: number): void => void (byKey.get(keyName(key.bytes))!.resolvingTerm = term);
-  return { locks, resumed, machine, end, free: () => byKey.clear() };
+  return { locks, machine, end, free: () => byKey.clear() };
 }
 
 test('writes that waited go on in the order in which they came, a part of them in each loop turn', async () => {
-  const { locks, resumed, free, machine } = lockedWorld();
+  const { locks, free, machine } = lockedWorld();
+  const resumed: unknown[] = [];
   const count = 10_000;
   for (let i = 0; i < count; i++) {
     assert.equal(
-      locks.wait(group, plainPut(key, Buffer.from(String(i))), () => assert.fail()),
+      locks.wait(group, plainPut(key, Buffer.from(String(i))), 0, (timeout) => resumed.push(timeout ?? i)),
       null,
     );
   }
@@ -81,7 +78,7 @@ test('writes that wait take a bounded amount of memory', () => {
   let refusal = null;
   let taken = 0;
   for (; refusal === null && taken < 1000; taken++)
-    refusal = locks.wait(group, plainPut(key, value), () => assert.fail());
+    refusal = locks.wait(group, plainPut(key, value), 0, () => assert.fail());
   assert.equal(refusal?.code, 'overloaded');
   assert.equal(taken, 20);
 });
@@ -89,7 +86,7 @@ test('writes that wait take a bounded amount of memory', () => {
 test('a write that waited too long is told that nothing was written', async () => {
   const { locks, machine } = lockedWorld();
   const codes: unknown[] = [];
-  locks.wait(group, plainPut(key, Buffer.from('1')), (outcome) => codes.push((outcome as { code: string }).code));
+  locks.wait(group, plainPut(key, Buffer.from('1')), 0, (timeout) => codes.push(timeout?.code));
   await machine.scheduler.runFor(9_000);
   assert.deepEqual([codes, locks.quota.length], [['key_locked'], 0]);
 });

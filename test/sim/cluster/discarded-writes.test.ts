@@ -191,11 +191,38 @@ test('writes that wait for a leader keep their order, also among the writes that
   );
 });
 
-test('a write for which its leader is not ready holds no other write back', async (t) => {
+test('writes of one step keep their order if the leader becomes ready among them', async (t) => {
+  const world = await World.start();
+  t.after(() => world.cluster.stopAll());
+  for (const refusals of [1, 2, 3]) {
+    let attempts = 0;
+    world.leader.running!.node.writer.hold = () => (attempts++ < refusals ? new CairnError('not_ready', 'held') : null);
+    const writes = ['1', '2', '3'].map((value) => write(world.service, putOf(1, 'key', value)));
+    const revisions = (await world.run(Promise.all(writes))).map((outcome) => (outcome as Answer).revision);
+    assert.deepEqual(
+      revisions,
+      revisions.toSorted((a, b) => a - b),
+    );
+  }
+});
+
+test('a handover rejects a waiting deletion that finds nothing, like the put before it', async (t) => {
+  const world = await World.start();
+  t.after(() => world.cluster.stopAll());
+  const successor = world.others[0]!;
+  const { host, writer } = world.leader.running!.node;
+  // The handover outlasts a ReadIndex round.
+  successor.machine.events.pause();
+  host.leadership.give(world.group(world.leader, 0), successor.name);
+  const writes = [putOf(1, 'key', '1'), deletionOf(1, 'key')].map((command) => writer.execute(0, command));
+  assert.deepEqual((await world.run(Promise.all(writes))).map(codesOf), ['not_ready', 'not_ready']);
+});
+
+test('a write that reads a damaged table holds no other write back', async (t) => {
   const world = await World.start();
   t.after(() => world.cluster.stopAll());
   const { writer } = world.leader.running!.node;
-  const notReady = new CairnError('not_ready', 'the table is damaged');
+  const notReady = new CairnError('not_ready', 'the table is damaged', { extra: { isDamaged: true } });
   const isDamaged = (work: Work) => work.kind === 'put' && Buffer.from(work.key.bytes).toString() === 'damaged';
   const [writeLater, writeNow] = [writer.write.bind(writer), writer.writeNow.bind(writer)];
   writer.write = (partition, work, done) => (isDamaged(work) ? notReady : writeLater(partition, work, done));

@@ -175,7 +175,11 @@ export class Proposing {
 function refusalOf(refusal: ProposalRefusal): CairnError {
   return refusal === 'overloaded'
     ? new CairnError('overloaded', 'too many writes are waiting for a quorum; retry')
-    : new CairnError('not_ready', 'the leadership of the partition is being handed over; retry');
+    : handingOver();
+}
+
+export function handingOver(): CairnError {
+  return new CairnError('not_ready', 'the leadership of the partition is being handed over; retry');
 }
 
 export function onlyDeletes(): CairnError {
