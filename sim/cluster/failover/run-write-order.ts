@@ -1,27 +1,22 @@
 // A program that does not await its writes expects each key to end with its last write. On a healthy cluster the client
-// still changes connections, leaders move as planned, and some writes wait for the disk. This run does all that at once
-// (rule one-client-keeps-its-order).
+// still changes connections, leaders move as planned, and writes wait at many places. This run plays a scene for each
+// place (write-waits.ts), and checks rule one-client-keeps-its-order.
 
 import { errorOrThrow } from '../../../src/base/errors.js';
 import type { BinaryClient } from '../../../src/client/client.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { ServingCluster } from './serving-cluster.js';
+import { SCENES, type Scene, type SceneName, type Write } from './write-waits.js';
 
 const HISTORY_WINDOW_MS = 20_000;
-const KEYS = 60;
-const WRITES = 600;
-/** Each key gets a few writes in a row, and then no more, so that no later write hides a swap. */
-const WRITES_PER_KEY = WRITES / KEYS;
 
 export interface WriteOrderRun {
   readonly seed: number;
   readonly partitions: number;
+  /** Default: all scenes. */
+  readonly scenes?: readonly SceneName[];
 }
 
-/** Each write of `n` returns its revision, or undefined if it has changed nothing. */
-const WRITE_KINDS: Readonly<
-  Record<string, (client: BinaryClient, key: string, n: number) => Promise<number | undefined>>
-> = {
+const WRITES: Readonly<Record<string, Write>> = {
   put: async (client, key, n) => (await client.put(key, { n })).revision,
   patch: async (client, key, n) => (await client.patch(key, { n })).revision,
   txn: async (client, key, n) => (await client.txn({ success: [{ patch: key, changes: { n } }] })).revision,
@@ -35,34 +30,50 @@ const WRITE_KINDS: Readonly<
   },
 };
 
-/** Throws an InvariantViolation. */
-export async function runWriteOrder({ seed, partitions }: WriteOrderRun): Promise<void> {
+/** Returns the swapped writes of each scene that has any. Throws if a write fails. */
+export async function runWriteOrder({ seed, partitions, scenes }: WriteOrderRun): Promise<Map<SceneName, string[]>> {
   const world = new World(seed, partitions, HISTORY_WINDOW_MS);
+  const swaps = new Map<SceneName, string[]>();
   try {
     await world.startServing();
-    const programs = [true, true, false].map((routing, i) => ({ name: `program${i}`, routing }));
-    await world.storeOnDisk(programs.flatMap(({ name }) => keysOf(name)));
-    const moves = world.beginLeaderMoves();
-    const problems = await world.run(Promise.all(programs.map(({ name, routing }) => world.play(name, routing))));
-    moves.cancel();
-    if (problems.flat().length > 0)
-      throw new InvariantViolation('one-client-keeps-its-order', problems.flat().slice(0, 5).join('; '));
+    for (const name of scenes ?? (Object.keys(SCENES) as SceneName[])) {
+      const problems = await world.run(world.playScene(name, SCENES[name]));
+      if (problems.length > 0) swaps.set(name, problems.slice(0, 3));
+    }
+    return swaps;
   } finally {
     world.cluster.stopAll();
   }
 }
 
-function keysOf(program: string): string[] {
-  return Array.from({ length: KEYS }, (_, i) => `${program}:${i}`);
-}
-
 class World extends ServingCluster {
-  /** The values are large, so that each key has a block of its own. */
-  async storeOnDisk(keys: readonly string[]): Promise<void> {
-    const client = this.program('loader', this.cluster.names, false).connect();
-    for (const key of keys) await this.run(client.put(key, { padding: key.repeat(400) }));
-    await this.run(client.close());
-    await this.run(Promise.all(this.cluster.hosts.map(({ running }) => running!.node.compact())));
+  async playScene(name: string, scene: Scene): Promise<string[]> {
+    let isOver = false;
+    for (const { running } of this.cluster.hosts) {
+      const { groups, leadership } = running!.node.host;
+      for (const group of groups) leadership.pinWhile(group, () => scene.isBurst === true && !isOver);
+    }
+    const prefix = scene.hasOneTag ? `{${name}}:` : `${name}:`;
+    const routings = scene.isBurst ? [this.prng.chance(0.5)] : [true, true, false];
+    const programs = routings.map((routing, i) => ({
+      program: this.program(`${name}${i}`, [this.prng.pick([...this.cluster.names])], routing),
+      keys: Array.from({ length: scene.keyCount }, (_, number) => `${prefix}${i}:${number}`),
+    }));
+    const keys = programs.flatMap((each) => each.keys);
+    const client = this.program(`${name}-stage`, this.cluster.names, false).connect();
+    await Promise.all(keys.map((key) => client.put(key, {})));
+    const loops: Promise<void>[] = [];
+    const loop = async (step: () => Promise<unknown>): Promise<void> => {
+      while (!isOver) await step();
+    };
+    const waiting = await scene.begin({ world: this, client, prefix, keys, repeat: (step) => loops.push(loop(step)) });
+    const moves = scene.isBurst ? null : this.beginLeaderMoves();
+    const plays = programs.map((each) => this.play(each.program.connect(), each.keys, scene, waiting ?? null));
+    const played = Promise.all(plays).finally(() => (isOver = true));
+    const [problems] = await Promise.all([played, ...loops]);
+    moves?.cancel();
+    await client.close();
+    return problems.flat();
   }
 
   beginLeaderMoves(): { cancel(): void } {
@@ -83,17 +94,18 @@ class World extends ServingCluster {
     return { cancel: () => timer.cancel() };
   }
 
-  /** Returns the keys whose writes were swapped. */
-  async play(name: string, routing: boolean): Promise<string[]> {
+  /** Each key gets a few writes in a row, and then no more, so that no later write hides a swap. */
+  async play(client: BinaryClient, keys: readonly string[], scene: Scene, waiting: Write | null): Promise<string[]> {
     const { prng, scheduler } = this;
-    const client = this.program(name, [prng.pick([...this.cluster.names])], routing).connect();
+    const others = scene.kinds ?? Object.keys(WRITES);
+    const drawKind = (): string => (waiting !== null && prng.chance(0.5) ? 'waiting' : prng.pick([...others]));
     const checks: Promise<string[]>[] = [];
-    for (const key of keysOf(name)) {
-      const kinds = Array.from({ length: WRITES_PER_KEY }, () => prng.pick(Object.keys(WRITE_KINDS)));
+    for (const key of keys) {
+      const kinds = Array.from({ length: scene.writesPerKey }, drawKind);
       const writes: Promise<number | undefined>[] = [];
       for (const [n, kind] of kinds.entries()) {
-        writes.push(WRITE_KINDS[kind]!(client, key, n));
-        if (prng.chance(0.5)) await scheduler.sleep(prng.pick([0.1, 1, 3, 25]));
+        writes.push((WRITES[kind] ?? waiting!)(client, key, n));
+        if (!scene.isBurst && prng.chance(0.5)) await scheduler.sleep(prng.pick([0.1, 1, 3, 25]));
       }
       checks.push(Promise.all(writes).then((revisions) => swapsIn(client, key, kinds, revisions)));
     }
@@ -109,14 +121,18 @@ async function swapsIn(
   kinds: readonly string[],
   revisions: readonly (number | undefined)[],
 ): Promise<string[]> {
-  const changes = revisions.filter((revision) => revision !== undefined);
-  const isRising = changes.every((revision, i) => revision > (changes[i - 1] ?? 0));
-  // A deletion finds nothing exactly if the write before it was a deletion too.
-  const deletionsFit = revisions.every(
-    (revision, i) => (revision === undefined) === (kinds[i] === 'delete' && kinds[i - 1] === 'delete'),
-  );
+  let newest = 0;
+  const swapped = revisions.findIndex((revision, i) => {
+    // A deletion finds nothing exactly if the write before it was a deletion too.
+    const findsNothing = kinds[i] === 'delete' && kinds[i - 1] === 'delete';
+    const fits = findsNothing ? revision === undefined : revision !== undefined && revision > newest;
+    newest = revision ?? newest;
+    return !fits;
+  });
   const last = (await client.get<{ n: number }>(key))?.value.n;
-  if (isRising && deletionsFit && last === (kinds.at(-1) === 'delete' ? undefined : kinds.length - 1)) return [];
-  const ranks = revisions.map((revision) => changes.filter((other) => other <= (revision ?? 0)).length || '-');
-  return [`${key} has got ${kinds.join()} in the order ${ranks.join()}`];
+  if (swapped < 0 && last === (kinds.at(-1) === 'delete' ? undefined : kinds.length - 1)) return [];
+  const changes = revisions.filter((revision) => revision !== undefined).sort((a, b) => a - b);
+  const writes = kinds.map((kind, n) => `${kind} ${n} at rank ${changes.indexOf(revisions[n] ?? 0) + 1 || '-'}`);
+  const first = Math.max(0, swapped - 3);
+  return [`${key} has got ${writes.slice(first, first + 7).join(', ')}, and ends with ${last}`];
 }

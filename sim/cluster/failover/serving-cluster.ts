@@ -28,6 +28,7 @@ export class ServingCluster extends StagedCluster {
   readonly prng: Prng;
   /** Counts the connections that programs open. */
   connectionCount = 0;
+  readonly servers: TcpServer[] = [];
 
   constructor(seed: number, partitions: number, historyWindowMs: number) {
     const layout = { zones: 'aaa', roundTripsMs: {}, startsUnnamed: true };
@@ -40,7 +41,7 @@ export class ServingCluster extends StagedCluster {
 
   async startServing(): Promise<void> {
     await this.start();
-    for (const host of this.cluster.hosts) await this.run(this.#serve(host));
+    for (const host of this.cluster.hosts) this.servers.push(await this.run(this.#serve(host)));
     await this.scheduler.runFor(SETTLE_MS);
   }
 

@@ -1,17 +1,22 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runWriteOrder } from '../../../sim/cluster/failover/run-write-order.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
+import { plantMutations } from '../../../src/base/mutations.js';
 
-const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 2);
+const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 1);
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 
 for (const partitions of [1, 4]) {
-  test(`rule one-client-keeps-its-order: with ${partitions} partitions, while clients start and leaders move`, async () => {
+  test(`rule one-client-keeps-its-order: with ${partitions} partitions, wherever the writes wait`, async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
-      await assert.doesNotReject(runWriteOrder({ seed, partitions }), `seed ${seed}`);
+      assert.deepEqual({ seed, swaps: await runWriteOrder({ seed, partitions }) }, { seed, swaps: new Map() });
   });
 }
 
-test('rule one-client-keeps-its-order: a put does not pass a write that waits for the disk', () =>
-  holdsUnlike('store-session-write-passes', () => runWriteOrder({ seed: 1, partitions: 1 }), /keeps-its-order/));
+test('rule one-client-keeps-its-order: without turns, a write is passed at each wait of the leader', async (t) => {
+  const scenes = ['lock', 'schema', 'range', 'stall', 'disk', 'index', 'memory'] as const;
+  plantMutations(['store-session-write-passes']);
+  t.after(() => plantMutations([]));
+  const swaps = await runWriteOrder({ seed: 1, partitions: 4, scenes });
+  assert.deepEqual([...swaps.keys()], scenes);
+});
