@@ -98,7 +98,7 @@ export class IndexChanges implements IndexUpkeep {
     if (this.rowCount > 0 && rows.length > this.#maxEntryBytes) return;
     const json = hasExpired(expiresAt, revision) ? null : jsonOf(value);
     // Transactions and steps have no limit of rows, and none here. The first key of any write fits.
-    if (this.#steps > MAX_INDEX_STEPS && this.maxRows !== Infinity) {
+    if (this.#steps > MAX_INDEX_STEPS * this.#set.copies && this.maxRows !== Infinity) {
       this.isOverBudget = true;
       return;
     }
