@@ -1,12 +1,12 @@
 import { parseArgs } from 'node:util';
-import { MUTATIONS, plantMutations, type Mutation } from '../src/base/mutations.js';
-import { campaign, runSeed, Totals, type Seeds } from './cluster/campaign.js';
-import { FEATURES, type Features } from './cluster/features/features.js';
-import { describeFeatures } from './cluster/features/meetings.js';
-import { FAULTS_MS, type RunResult } from './cluster/run.js';
-import { shrink } from './cluster/shrink.js';
-import { FAULTS } from './cluster/swarm.js';
-import { mutationOf } from './mutation-option.js';
+import { MUTATIONS, plantMutations, type Mutation } from '../src/base/mutations.ts';
+import { campaign, runSeed, Totals, type Seeds } from './cluster/campaign.ts';
+import { FEATURES, type Features } from './cluster/features/features.ts';
+import { describeFeatures } from './cluster/features/meetings.ts';
+import { FAULTS_MS, type RunResult } from './cluster/run.ts';
+import { shrink } from './cluster/shrink.ts';
+import { FAULTS } from './cluster/swarm.ts';
+import { mutationOf } from './mutation-option.ts';
 
 const usage = (
   command: string,

@@ -1,4 +1,4 @@
-import { MUTATIONS, type Mutation } from '../src/base/mutations.js';
+import { MUTATIONS, type Mutation } from '../src/base/mutations.ts';
 
 /** Bugs that a release could plant and that this build cannot. Command lines that name them are still accepted. */
 const RETIRED_MUTATIONS: ReadonlySet<string> = new Set([

@@ -1,14 +1,14 @@
-import { createBackupJobs } from '../src/streams/backup/write/copy-job.js';
-import { createEngineJobs } from '../src/storage/engine/jobs/jobs.js';
-import type { SyncDisk } from '../src/ports/disk.js';
-import { schemaJobs } from '../src/encoding/json/schema/jobs.js';
-import type { Random } from '../src/ports/random.js';
-import { indexMorsel } from '../src/database/indexes/index-job.js';
-import { queryMorsel } from '../src/database/queries/morsel-job.js';
-import { reduceScan } from '../src/database/reads/pool/scan-job.js';
-import { splitJobSteps } from '../src/database/splits/split-job.js';
-import { runSteps } from '../src/storage/engine/jobs/steps.js';
-import type { NodeJobs } from '../src/server/node/node-jobs.js';
+import { createBackupJobs } from '../src/streams/backup/write/copy-job.ts';
+import { createEngineJobs } from '../src/storage/engine/jobs/jobs.ts';
+import type { SyncDisk } from '../src/ports/disk.ts';
+import { schemaJobs } from '../src/encoding/json/schema/jobs.ts';
+import type { Random } from '../src/ports/random.ts';
+import { indexMorsel } from '../src/database/indexes/index-job.ts';
+import { queryMorsel } from '../src/database/queries/morsel-job.ts';
+import { reduceScan } from '../src/database/reads/pool/scan-job.ts';
+import { splitJobSteps } from '../src/database/splits/split-job.ts';
+import { runSteps } from '../src/storage/engine/jobs/steps.ts';
+import type { NodeJobs } from '../src/server/node/node-jobs.ts';
 
 /** All jobs as functions over a disk. The simulator calls them inline. */
 export function createNodeJobs(

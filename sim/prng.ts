@@ -1,4 +1,4 @@
-import { assert, AssertionFailure } from '../src/base/assert.js';
+import { assert, AssertionFailure } from '../src/base/assert.ts';
 
 function rotateLeft(value: number, bits: number): number {
   return (value << bits) | (value >>> (32 - bits));

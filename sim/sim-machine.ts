@@ -1,11 +1,11 @@
-import type { Prng } from './prng.js';
-import type { JobMap } from '../src/ports/executor.js';
-import { ProcessEvents } from './ports/process-events.js';
-import { Scheduler } from './ports/scheduler.js';
-import { SimClock } from './ports/sim-clock.js';
-import { SimDisk, type SimDiskOptions } from './ports/sim-disk.js';
-import { SimExecutor, type SimExecutorOptions } from './ports/sim-executor.js';
-import { SimRandom } from './ports/sim-random.js';
+import type { Prng } from './prng.ts';
+import type { JobMap } from '../src/ports/executor.ts';
+import { ProcessEvents } from './ports/process-events.ts';
+import { Scheduler } from './ports/scheduler.ts';
+import { SimClock } from './ports/sim-clock.ts';
+import { SimDisk, type SimDiskOptions } from './ports/sim-disk.ts';
+import { SimExecutor, type SimExecutorOptions } from './ports/sim-executor.ts';
+import { SimRandom } from './ports/sim-random.ts';
 
 /**
  * The ports of one process from its start to its end. The next start is another machine over the

@@ -1,6 +1,6 @@
-import type { PastVersion } from '../src/encoding/codec/versions.js';
-import { hashKey } from '../src/database/commands/key.js';
-import type { Service } from '../src/database/service/service.js';
+import type { PastVersion } from '../src/encoding/codec/versions.ts';
+import { hashKey } from '../src/database/commands/key.ts';
+import type { Service } from '../src/database/service/service.ts';
 
 export interface History {
   /** Newest first. */

@@ -1,12 +1,12 @@
-import { CairnError } from '../src/base/errors.js';
-import type { WriteName } from '../src/encoding/codec/client-hot-codec.js';
-import type { Service } from '../src/database/service/service.js';
-import type { BatchOperation, Command, Outcome, Put, Retry, TxnOperation } from '../src/database/commands/command.js';
-import type { Condition } from '../src/database/commands/condition.js';
-import { plainPut } from '../src/database/commands/put.js';
-import { rangeCompareOf } from '../src/database/commands/range-compare.js';
-import { hashKey, type Key } from '../src/database/commands/key.js';
-import { withRetry } from '../src/database/writes/idempotency/idempotency-keys.js';
+import { CairnError } from '../src/base/errors.ts';
+import type { WriteName } from '../src/encoding/codec/client-hot-codec.ts';
+import type { Service } from '../src/database/service/service.ts';
+import type { BatchOperation, Command, Outcome, Put, Retry, TxnOperation } from '../src/database/commands/command.ts';
+import type { Condition } from '../src/database/commands/condition.ts';
+import { plainPut } from '../src/database/commands/put.ts';
+import { rangeCompareOf } from '../src/database/commands/range-compare.ts';
+import { hashKey, type Key } from '../src/database/commands/key.ts';
+import { withRetry } from '../src/database/writes/idempotency/idempotency-keys.ts';
 
 /** What tests write to. */
 export type WriteTarget = Pick<Service, 'partitionCount' | 'write'>;

@@ -1,14 +1,14 @@
 import { performance } from 'node:perf_hooks';
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../src/base/assert.js';
-import { ReadLoop, type ReadLoopJob } from '../src/storage/engine/block-reader/read-loop.js';
+import { assert } from '../src/base/assert.ts';
+import { ReadLoop, type ReadLoopJob } from '../src/storage/engine/block-reader/read-loop.ts';
 import {
   SharedSlots,
   WORD_ASLEEP,
   WORD_REQUESTS,
   WORD_READER_STOP,
-} from '../src/storage/engine/block-reader/shared-slots.js';
-import { ReaderThreadDisk } from '../src/platform/disk/node-disk.js';
+} from '../src/storage/engine/block-reader/shared-slots.ts';
+import { ReaderThreadDisk } from '../src/platform/disk/node-disk.ts';
 
 /** Answers requests until it is told to stop, and sleeps while there are none. */
 function run(job: ReadLoopJob, tell: () => void): void {

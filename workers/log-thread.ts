@@ -1,11 +1,11 @@
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../src/base/assert.js';
-import { ControlArea, WORD_CALLS, WORD_STOP } from '../src/storage/log/shared-area.js';
-import { WriteLoop } from '../src/storage/log/write-loop.js';
-import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
-import { NodeRandom } from '../src/platform/node-random.js';
-import { DiskError } from '../src/ports/disk.js';
-import type { LogThreadMessage, LogWriterJob } from '../src/ports/log-writer.js';
+import { assert } from '../src/base/assert.ts';
+import { ControlArea, WORD_CALLS, WORD_STOP } from '../src/storage/log/shared-area.ts';
+import { WriteLoop } from '../src/storage/log/write-loop.ts';
+import { NodeSyncDisk } from '../src/platform/disk/node-disk.ts';
+import { NodeRandom } from '../src/platform/node-random.ts';
+import { DiskError } from '../src/ports/disk.ts';
+import type { LogThreadMessage, LogWriterJob } from '../src/ports/log-writer.ts';
 
 const STALL_RETRY_MS = 1000;
 

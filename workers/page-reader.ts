@@ -1,10 +1,10 @@
 import { performance } from 'node:perf_hooks';
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../src/base/assert.js';
-import { descriptorLimit } from '../src/platform/disk/descriptor-reserve.js';
-import { ReaderThreadDisk } from '../src/platform/disk/node-disk.js';
-import type { PageMessage } from '../src/storage/engine/pages/page-protocol.js';
-import { PageReader } from '../src/storage/engine/pages/page-reader.js';
+import { assert } from '../src/base/assert.ts';
+import { descriptorLimit } from '../src/platform/disk/descriptor-reserve.ts';
+import { ReaderThreadDisk } from '../src/platform/disk/node-disk.ts';
+import type { PageMessage } from '../src/storage/engine/pages/page-protocol.ts';
+import { PageReader } from '../src/storage/engine/pages/page-reader.ts';
 
 /** Under a low limit, four threads then take at most a sixteenth of the descriptors. */
 const DESCRIPTOR_SHARE = 1 / 64;

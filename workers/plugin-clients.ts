@@ -1,11 +1,11 @@
 // The clients with which the threads of a plugin's process reach their node.
 
 import { readFileSync } from 'node:fs';
-import { PLUGIN_CLIENT_NAME, type StartMessage } from '../src/base/plugin-messages.js';
-import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
-import { readTokenFile } from '../src/platform/secrets/token-file.js';
-import { decodeAsciiFormat } from '../src/platform/disk/user-text.js';
-import type { SharedClient } from '../src/plugins/runtime/caller-clients.js';
+import { PLUGIN_CLIENT_NAME, type StartMessage } from '../src/base/plugin-messages.ts';
+import { CairnClient, type ClientOptions, type Token } from '../src/client/index.ts';
+import { readTokenFile } from '../src/platform/secrets/token-file.ts';
+import { decodeAsciiFormat } from '../src/platform/disk/user-text.ts';
+import type { SharedClient } from '../src/plugins/runtime/caller-clients.ts';
 
 class NodeClient extends CairnClient implements SharedClient {
   override close(): Promise<void> {

@@ -4,7 +4,7 @@
 
 import { writeSync } from 'node:fs';
 import { workerData } from 'node:worker_threads';
-import { killGroup } from '../src/platform/child-processes/process-group.js';
+import { killGroup } from '../src/platform/child-processes/process-group.ts';
 
 export interface WatchdogJob {
   readonly nodePid: number;

@@ -4,8 +4,8 @@
 import { createRequire } from 'node:module';
 import { compileFunction } from 'node:vm';
 import { workerData } from 'node:worker_threads';
-import type { JobRunner } from '../src/platform/threads/job-runner.js';
-import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
+import type { JobRunner } from '../src/platform/threads/job-runner.ts';
+import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.ts';
 
 const { code } = workerData as PoolWorkerData;
 const jobs = {} as { exports: { runJob: JobRunner } };

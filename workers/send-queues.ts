@@ -2,8 +2,8 @@
 
 import { closeSync, openSync, readSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../src/base/assert.js';
-import type { SendQueues } from '../src/platform/network/send-queues.js';
+import { assert } from '../src/base/assert.ts';
+import type { SendQueues } from '../src/platform/network/send-queues.ts';
 
 /** The systemd unit hides /proc/net, but not the folder of the process. */
 const TABLES = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];

@@ -5,10 +5,10 @@
 
 import { on } from 'node:events';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { AuthError } from '../src/client/errors.js';
-import type { LockOptions } from '../src/client/options.js';
-import type { HeldLock } from '../src/client/results.js';
-import type { TriggerLocks } from '../src/plugins/runtime/triggers/trigger.js';
+import { AuthError } from '../src/client/errors.ts';
+import type { LockOptions } from '../src/client/options.ts';
+import type { HeldLock } from '../src/client/results.ts';
+import type { TriggerLocks } from '../src/plugins/runtime/triggers/trigger.ts';
 
 export interface LockJob {
   readonly name: string;

@@ -3,15 +3,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ClassicLevel } from 'classic-level';
-import { xxHash32 } from '../../src/base/hash.js';
-import { BLOCKED, Engine, FOUND } from '../../src/storage/engine/engine.js';
-import type { EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
-import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
-import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeDisk } from '../../src/platform/disk/node-disk.js';
-import { readPoolCode } from '../../src/platform/threads/thread-code.js';
-import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import { BLOCKED, Engine, FOUND } from '../../src/storage/engine/engine.ts';
+import type { EngineJobs } from '../../src/storage/engine/jobs/jobs.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.ts';
+import { NodeBlockReaderThread } from '../../src/platform/threads/block-reader-thread.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { NodeDisk } from '../../src/platform/disk/node-disk.ts';
+import { readPoolCode } from '../../src/platform/threads/thread-code.ts';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.ts';
 
 /**
  * Compares the engine with classic-level (LevelDB):

@@ -3,9 +3,9 @@
 // Both run at the same time, so that other work on the machine affects them alike.
 import fs from 'node:fs';
 import path from 'node:path';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { root, stopAll, type Child } from '../runner/child.js';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { root, stopAll, type Child } from '../runner/child.ts';
 
 const PARTITIONS = [64, 256];
 const ROUNDS = 3;

@@ -1,24 +1,24 @@
-import { xxHash32 } from '../../src/base/hash.js';
-import { crc32c } from '../../src/encoding/codec/crc32c.js';
-import { Keyring } from '../../src/encoding/codec/keyring.js';
-import { lz4Compress, lz4Decompress } from '../../src/encoding/codec/lz4.js';
-import type { Cursor } from '../../src/storage/lsm/cursor.js';
-import { LevelCursor } from '../../src/storage/lsm/cursors/level-cursor.js';
-import { MergingCursor } from '../../src/storage/lsm/cursors/merging-cursor.js';
-import { TableCursor } from '../../src/storage/lsm/cursors/table-cursor.js';
-import { UserKeyMerge } from '../../src/storage/lsm/cursors/user-key-merge.js';
-import { VisibleCursor } from '../../src/storage/lsm/cursors/visible-cursor.js';
-import { LATEST, makeRowKey, SPACE_BYTES } from '../../src/storage/lsm/row-key.js';
-import type { Block, ReadKind } from '../../src/storage/lsm/table/block.js';
-import { DEFAULT_TABLE_OPTIONS, TableBuilder, type TableOptions } from '../../src/storage/lsm/table/table-builder.js';
-import { parseTableMeta } from '../../src/storage/lsm/table/table-meta.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import { crc32c } from '../../src/encoding/codec/crc32c.ts';
+import { Keyring } from '../../src/encoding/codec/keyring.ts';
+import { lz4Compress, lz4Decompress } from '../../src/encoding/codec/lz4.ts';
+import type { Cursor } from '../../src/storage/lsm/cursor.ts';
+import { LevelCursor } from '../../src/storage/lsm/cursors/level-cursor.ts';
+import { MergingCursor } from '../../src/storage/lsm/cursors/merging-cursor.ts';
+import { TableCursor } from '../../src/storage/lsm/cursors/table-cursor.ts';
+import { UserKeyMerge } from '../../src/storage/lsm/cursors/user-key-merge.ts';
+import { VisibleCursor } from '../../src/storage/lsm/cursors/visible-cursor.ts';
+import { LATEST, makeRowKey, SPACE_BYTES } from '../../src/storage/lsm/row-key.ts';
+import type { Block, ReadKind } from '../../src/storage/lsm/table/block.ts';
+import { DEFAULT_TABLE_OPTIONS, TableBuilder, type TableOptions } from '../../src/storage/lsm/table/table-builder.ts';
+import { parseTableMeta } from '../../src/storage/lsm/table/table-meta.ts';
 import {
   FOUND,
   readBlock,
   TableReader,
   type BlockReceiver,
   type BlockSource,
-} from '../../src/storage/lsm/table/table-reader.js';
+} from '../../src/storage/lsm/table/table-reader.ts';
 
 /**
  * Measures tables and cursors in memory, on one core: `node dist/bench/micro/table.js`. 200,000

@@ -1,16 +1,16 @@
 // Fills the generated blocks of docs/benchmarks.md and the README. A block starts with `<!-- figures: NAME -->` and
 // ends with `<!-- end -->`. The text between the blocks is not generated.
-import { numberText, seriesText, type SavedRun } from '../runner/report.js';
-import type { Figure } from '../runner/row.js';
-import { median, spread } from '../runner/statistics.js';
-import { EVERYDAY_CALLS, EVERYDAY_STORES, everydayFigureName } from '../server/everyday-calls.js';
-import { SIZED_CALLS, SIZED_STORES, sizedFigureName, VALUE_KILOBYTES, type SizedStore } from '../server/value-sizes.js';
-import { captionOf } from './caption.js';
-import { comparisonLines } from './comparisons.js';
-import { HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
-import { growthLines } from './growth-table.js';
-import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.js';
-import { beyondCacheLines, burstLines, computedRateLines, lastingLoadLines, resultLines } from './target-tables.js';
+import { numberText, seriesText, type SavedRun } from '../runner/report.ts';
+import type { Figure } from '../runner/row.ts';
+import { median, spread } from '../runner/statistics.ts';
+import { EVERYDAY_CALLS, EVERYDAY_STORES, everydayFigureName } from '../server/everyday-calls.ts';
+import { SIZED_CALLS, SIZED_STORES, sizedFigureName, VALUE_KILOBYTES, type SizedStore } from '../server/value-sizes.ts';
+import { captionOf } from './caption.ts';
+import { comparisonLines } from './comparisons.ts';
+import { HTTP_SERVERS, TABLES, type PageTable } from './contents.ts';
+import { growthLines } from './growth-table.ts';
+import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.ts';
+import { beyondCacheLines, burstLines, computedRateLines, lastingLoadLines, resultLines } from './target-tables.ts';
 
 const BLOCK = /(<!-- figures: (\S+) -->\n)(.*?)(<!-- end -->)/gs;
 /** The first cell of a table's row, or the text before the colon of a list item. */

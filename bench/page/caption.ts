@@ -1,6 +1,6 @@
 // Tables are measured at different times and on different machines. So each table ends with a caption such as
 // "*Cairn 0.8.0 and 0.9.0; Node.js 26; AMD EPYC*", which covers all lines of the table.
-import type { SavedRun } from '../runner/report.js';
+import type { SavedRun } from '../runner/report.ts';
 
 const CAPTION = /^\*Cairn (.+); Node\.js (.+); (.+)\*$/;
 const SEPARATOR = ' and ';

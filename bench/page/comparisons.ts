@@ -1,8 +1,8 @@
 // The README's comparisons with other stores. Each range covers all lines of a table of docs/benchmarks.md.
-import { roundedText } from '../runner/report.js';
-import { median } from '../runner/statistics.js';
-import { TABLES } from './contents.js';
-import { NOT_MEASURED, type Find } from './markdown.js';
+import { roundedText } from '../runner/report.ts';
+import { median } from '../runner/statistics.ts';
+import { TABLES } from './contents.ts';
+import { NOT_MEASURED, type Find } from './markdown.ts';
 
 export function comparisonLines(find: Find): string[] {
   const ratios = (table: string, peer: string): string => rangeText(find, table, peer);

@@ -1,5 +1,5 @@
 // What docs/benchmarks.md shows: the rows that `--page` runs, and the figures of each table.
-import type { Row } from '../runner/row.js';
+import type { Row } from '../runner/row.ts';
 
 /** The long rows `capacity`, `growing-cluster` and `lasting-load` have commands of their own. */
 const PAGE_ROWS = [

@@ -1,10 +1,10 @@
 // Draws throughput over the number of nodes, in one panel for each load.
-import { BLUE, INK, ORANGE, svgImage } from '../runner/chart.js';
-import { numberText } from '../runner/report.js';
-import type { Figure } from '../runner/row.js';
-import { spread } from '../runner/statistics.js';
-import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
-import { LOADS } from '../server/growing-cluster/loads.js';
+import { BLUE, INK, ORANGE, svgImage } from '../runner/chart.ts';
+import { numberText } from '../runner/report.ts';
+import type { Figure } from '../runner/row.ts';
+import { spread } from '../runner/statistics.ts';
+import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.ts';
+import { LOADS } from '../server/growing-cluster/loads.ts';
 
 const COLUMNS = 2;
 const [PANEL_WIDTH, PANEL_HEIGHT, TOP, LEGEND_HEIGHT] = [400, 220, 44, 48];

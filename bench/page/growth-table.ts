@@ -1,9 +1,9 @@
 // The block of the section "A growing cluster": its chart, its table, and why some figures do not count.
-import { seriesText } from '../runner/report.js';
-import type { Figure } from '../runner/row.js';
-import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
-import { LOADS } from '../server/growing-cluster/loads.js';
-import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.js';
+import { seriesText } from '../runner/report.ts';
+import type { Figure } from '../runner/row.ts';
+import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.ts';
+import { LOADS } from '../server/growing-cluster/loads.ts';
+import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.ts';
 
 export function growthLines(find: Find): string[] {
   const sides = [...LARGER_CLUSTERS, CONTROL];

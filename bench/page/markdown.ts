@@ -1,6 +1,6 @@
 // What all generated tables have in common.
-import { numberText } from '../runner/report.js';
-import type { Bar, Figure } from '../runner/row.js';
+import { numberText } from '../runner/report.ts';
+import type { Bar, Figure } from '../runner/row.ts';
 
 export const NOT_MEASURED = 'not measured';
 

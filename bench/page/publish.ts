@@ -1,13 +1,13 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { chart, CHART_FIGURES } from '../runner/chart.js';
-import { root } from '../runner/child.js';
-import type { SavedRun } from '../runner/report.js';
-import type { Figure } from '../runner/row.js';
-import { CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
-import { LOADS } from '../server/growing-cluster/loads.js';
-import { fillBlocks, type Measured } from './blocks.js';
-import { growthChart } from './growth-chart.js';
+import { chart, CHART_FIGURES } from '../runner/chart.ts';
+import { root } from '../runner/child.ts';
+import type { SavedRun } from '../runner/report.ts';
+import type { Figure } from '../runner/row.ts';
+import { CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.ts';
+import { LOADS } from '../server/growing-cluster/loads.ts';
+import { fillBlocks, type Measured } from './blocks.ts';
+import { growthChart } from './growth-chart.ts';
 
 const PAGE = path.join(root, 'docs/benchmarks.md');
 const README = path.join(root, 'README.md');

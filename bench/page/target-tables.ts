@@ -1,9 +1,9 @@
 // The tables that compare rates with the two targets. Every rate below its target is marked as missed.
-import { numberText, roundedText } from '../runner/report.js';
-import type { Figure } from '../runner/row.js';
-import { spread, verdict } from '../runner/statistics.js';
-import { everydayFigureName } from '../server/everyday-calls.js';
-import { BEYOND_CACHE_PROTOCOLS, beyondCacheFigureName } from '../server/targets/beyond-cache.js';
+import { numberText, roundedText } from '../runner/report.ts';
+import type { Figure } from '../runner/row.ts';
+import { spread, verdict } from '../runner/statistics.ts';
+import { everydayFigureName } from '../server/everyday-calls.ts';
+import { BEYOND_CACHE_PROTOCOLS, beyondCacheFigureName } from '../server/targets/beyond-cache.ts';
 import {
   isGeneratorLimit,
   OPERATIONS,
@@ -11,8 +11,8 @@ import {
   SIZES,
   targetFigureName,
   type Size,
-} from '../server/targets/report.js';
-import { markdownTable, NOT_MEASURED, type Find } from './markdown.js';
+} from '../server/targets/report.ts';
+import { markdownTable, NOT_MEASURED, type Find } from './markdown.ts';
 
 const SENDERS = { binary: 'TypeScript client', 'http-lean': 'HTTP', http: 'HTTP with autocannon' } as const;
 const README_PROTOCOLS = ['binary', 'http-lean'] as const;

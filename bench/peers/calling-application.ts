@@ -1,7 +1,7 @@
 // An application that only calls its store, through Cairn's client or through ioredis. It prints the CPU time of all
 // its threads per call, in microseconds, as a JSON array with one number for each round.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KEY_COUNT, userKeyOf, valueOf } from '../runner/data-set.js';
+import { KEY_COUNT, userKeyOf, valueOf } from '../runner/data-set.ts';
 
 const IN_FLIGHT = 256;
 
@@ -23,7 +23,7 @@ interface Store {
 }
 
 async function openCairn(port: number): Promise<Store> {
-  const { CairnClient } = await import('../../src/client/index.js');
+  const { CairnClient } = await import('../../src/client/index.ts');
   const cairn = new CairnClient({ endpoints: [`127.0.0.1:${port}`] });
   return {
     get: async (key) => (await cairn.get(key))?.value,

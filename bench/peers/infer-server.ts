@@ -1,7 +1,7 @@
 // The peer of `infer`: the ONNX runtime in the main thread of a bare `node:http` server. It has the
 // one model of the file MODEL, takes flat tensors of FP32, and checks nothing.
 import fs from 'node:fs';
-import { serveJson } from './json-server.js';
+import { serveJson } from './json-server.ts';
 
 interface Tensor {
   readonly dims: readonly number[];

@@ -1,5 +1,5 @@
 // The peer of a plugin's route: the same function behind bare `node:http`.
-import { total } from '../server/plugins/shop-plugin.js';
-import { serveJson } from './json-server.js';
+import { total } from '../server/plugins/shop-plugin.ts';
+import { serveJson } from './json-server.ts';
 
 serveJson(total);

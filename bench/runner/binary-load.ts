@@ -1,6 +1,6 @@
-import { compiled } from './c-program.js';
-import { runTool } from './child.js';
-import { partitionOfTag, partitionTags } from './partition-tags.js';
+import { compiled } from './c-program.ts';
+import { runTool } from './child.ts';
+import { partitionOfTag, partitionTags } from './partition-tags.ts';
 
 /**
  * Load on the binary protocol. The generator is in C, because one in Node.js is slower than a node.

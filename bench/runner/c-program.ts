@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { isInstalled, root } from './child.js';
-import { Unavailable } from './row.js';
+import { isInstalled, root } from './child.ts';
+import { Unavailable } from './row.ts';
 
 /**
  * Returns the path of a program or library of bench/load/, and compiles it if it is older than its source.

@@ -1,8 +1,8 @@
 import path from 'node:path';
-import { startCairn, type CairnNode } from './cairn-node.js';
-import { localPort } from './loopback.js';
-import type { Bench } from './row.js';
-import { sum } from './statistics.js';
+import { startCairn, type CairnNode } from './cairn-node.ts';
+import { localPort } from './loopback.ts';
+import type { Bench } from './row.ts';
+import { sum } from './statistics.ts';
 
 /** The count for rows that are about several partitions, and the default of the releases without splits. */
 export const MANY_PARTITIONS = 64;

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Child, root, runTool } from './child.js';
-import { localPort } from './loopback.js';
+import { Child, root, runTool } from './child.ts';
+import { localPort } from './loopback.ts';
 
 /** One node, started with `cairn serve`. */
 export interface CairnNode {

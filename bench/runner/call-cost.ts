@@ -1,5 +1,5 @@
-import type { Child } from './child.js';
-import { Unavailable } from './row.js';
+import type { Child } from './child.ts';
+import { Unavailable } from './row.ts';
 
 export const CALLS_IN_FLIGHT = 256;
 

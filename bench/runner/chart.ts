@@ -1,7 +1,7 @@
 // Draws the chart of the README: one bar for each call, as a multiple of the other store's rate.
-import type { Figure } from './row.js';
-import { median, spread } from './statistics.js';
-import { roundedText } from './report.js';
+import type { Figure } from './row.ts';
+import { median, spread } from './statistics.ts';
+import { roundedText } from './report.ts';
 
 const YCSB_LABELS = {
   a: 'YCSB A: 50 % updates',

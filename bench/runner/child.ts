@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
-import { LaunchedProcess } from './launched-process.js';
+import { LaunchedProcess } from './launched-process.ts';
 
 /** The project's root, from dist/bench/runner/. */
 export const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..');

@@ -1,9 +1,9 @@
 // Loads that send requests to every node of a cluster.
-import { CairnClient } from '../../src/client/index.js';
-import type { CairnCluster } from './cairn-cluster.js';
-import { preload, rangeKeyOf } from './data-set.js';
-import { wrk } from './http-load.js';
-import { sum } from './statistics.js';
+import { CairnClient } from '../../src/client/index.ts';
+import type { CairnCluster } from './cairn-cluster.ts';
+import { preload, rangeKeyOf } from './data-set.ts';
+import { wrk } from './http-load.ts';
+import { sum } from './statistics.ts';
 
 export const CLUSTER_KEYS = 50_000;
 export const CALLS_PER_NODE = 64;

@@ -5,8 +5,8 @@ import fs from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { root } from './child.js';
-import { Unavailable } from './row.js';
+import { root } from './child.ts';
+import { Unavailable } from './row.ts';
 
 const CACHE = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'cairn/releases');
 /** The other development dependencies are for tests, linters and the console. */

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
-import { isFullCollection } from '../../src/platform/process/collection-pacing.js';
+import { isFullCollection } from '../../src/platform/process/collection-pacing.ts';
 
 const file = new URL(import.meta.url).searchParams.get('file');
 if (isMainThread && file !== null) {

@@ -1,8 +1,8 @@
 // Looks at the files of running servers. A server may delete a file or a folder at any time.
 import fs from 'node:fs';
 import path from 'node:path';
-import { Child, runTool } from './child.js';
-import type { Bench } from './row.js';
+import { Child, runTool } from './child.ts';
+import type { Bench } from './row.ts';
 
 const BYTES_PER_BLOCK = 512;
 

@@ -1,4 +1,4 @@
-import type { CairnNode } from './cairn-node.js';
+import type { CairnNode } from './cairn-node.ts';
 
 /** Most rows use 100,000 keys with JSON values of about 100 bytes. */
 export const KEY_COUNT = 100_000;

@@ -1,9 +1,9 @@
 // The gRPC client with all methods that tests and benchmarks call. It also works against etcd itself.
 
 import type { ConnectionOptions } from 'node:tls';
-import * as grpc from '../../src/platform/grpc/grpc-client.js';
+import * as grpc from '../../src/platform/grpc/grpc-client.ts';
 
-export { GrpcError, type CallOptions } from '../../src/platform/grpc/grpc-client.js';
+export { GrpcError, type CallOptions } from '../../src/platform/grpc/grpc-client.ts';
 
 const METHODS = {
   Range: ['/etcdserverpb.KV/Range', 'RangeRequest', 'RangeResponse'],

@@ -1,6 +1,6 @@
 // Encodes requests of etcd's KV service for bench/load/replay.c. Keys and values are ASCII. Messages
 // are built as latin1 strings, because joining strings is much cheaper than joining small buffers.
-import type { Request } from './replay.js';
+import type { Request } from './replay.ts';
 
 export type Item = readonly [key: string, value: string];
 

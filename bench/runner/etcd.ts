@@ -1,11 +1,11 @@
 import path from 'node:path';
-import { Prng } from '../../sim/prng.js';
-import { compiled } from './c-program.js';
-import { Child, isInstalled, runTool } from './child.js';
-import { etcdTxn, type Item } from './etcd-requests.js';
-import { localPort } from './loopback.js';
-import { replayAll, RequestSequence, type Request, type Target } from './replay.js';
-import { Unavailable } from './row.js';
+import { Prng } from '../../sim/prng.ts';
+import { compiled } from './c-program.ts';
+import { Child, isInstalled, runTool } from './child.ts';
+import { etcdTxn, type Item } from './etcd-requests.ts';
+import { localPort } from './loopback.ts';
+import { replayAll, RequestSequence, type Request, type Target } from './replay.ts';
+import { Unavailable } from './row.ts';
 
 /** etcd takes at most 128 operations in a transaction. */
 const PUTS_PER_TRANSACTION = 100;

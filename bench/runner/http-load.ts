@@ -1,8 +1,8 @@
 import path from 'node:path';
 import autocannon from 'autocannon';
-import { isInstalled, root, runTool } from './child.js';
-import { KEY_COUNT, valueOf } from './data-set.js';
-import { Unavailable } from './row.js';
+import { isInstalled, root, runTool } from './child.ts';
+import { KEY_COUNT, valueOf } from './data-set.ts';
+import { Unavailable } from './row.ts';
 
 /**
  * `RANGE`: a GET of 100 items. `BATCH`: 100 puts. `KEYED-PUT`: a PUT with an Idempotency-Key.

@@ -5,9 +5,9 @@ import https from 'node:https';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Child, isInstalled } from './child.js';
-import { localPort } from './loopback.js';
-import { Unavailable } from './row.js';
+import { Child, isInstalled } from './child.ts';
+import { localPort } from './loopback.ts';
+import { Unavailable } from './row.ts';
 
 const HOST = '127.0.0.1';
 const READY_TIMEOUT_MS = 180_000;

@@ -1,8 +1,8 @@
 // autocannon needs more CPU for a small request than a node does, and wrk is not installed everywhere. This HTTP load
 // generator needs only Node.js. It sends prepared bytes, and parses only the status and the length of each response.
 import { connect, type Socket } from 'node:net';
-import { KEY_COUNT, userKeyOf, VALUE_TEXT } from './data-set.js';
-import { HTTP_PROTOCOL } from './socket-load.js';
+import { KEY_COUNT, userKeyOf, VALUE_TEXT } from './data-set.ts';
+import { HTTP_PROTOCOL } from './socket-load.ts';
 
 /** This prime shares no factor with KEY_COUNT, so its multiples reach every key. */
 const KEY_STRIDE = 7919;

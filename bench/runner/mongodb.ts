@@ -1,10 +1,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { BSON, MongoClient, type Db, type Document } from 'mongodb';
-import { Child, isInstalled } from './child.js';
-import { localPort } from './loopback.js';
-import { Unavailable } from './row.js';
-import type { Protocol } from './socket-load.js';
+import { Child, isInstalled } from './child.ts';
+import { localPort } from './loopback.ts';
+import { Unavailable } from './row.ts';
+import type { Protocol } from './socket-load.ts';
 
 export interface Mongo {
   readonly child: Child;

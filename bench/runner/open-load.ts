@@ -10,9 +10,9 @@ import {
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type RequestFields,
-} from '../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../src/encoding/codec/frame.js';
-import { HTTP_PROTOCOL } from './socket-load.js';
+} from '../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../src/encoding/codec/frame.ts';
+import { HTTP_PROTOCOL } from './socket-load.ts';
 
 const TICK_MS = 5;
 /** Together they may have more requests in flight than the queues of a node hold. */

@@ -1,5 +1,5 @@
-import { xxHash32 } from '../../src/base/hash.js';
-import { partitionOf } from '../../src/base/placement.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import { partitionOf } from '../../src/base/placement.ts';
 
 const PARTITIONS = 64;
 

@@ -1,9 +1,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { Child, isInstalled, runTool } from './child.js';
-import { KEY_COUNT } from './data-set.js';
-import { localPort } from './loopback.js';
-import { Unavailable } from './row.js';
+import { Child, isInstalled, runTool } from './child.ts';
+import { KEY_COUNT } from './data-set.ts';
+import { localPort } from './loopback.ts';
+import { Unavailable } from './row.ts';
 
 export interface Redis {
   readonly child: Child;

@@ -1,8 +1,8 @@
 // Drives bench/load/replay.c, the load generator that Cairn, etcd and MongoDB have in common.
 // The client libraries of these stores differ widely in CPU cost, and they would share the cores with
 // the servers. So this process encodes the requests, and the generator only sends their bytes.
-import { compiled } from './c-program.js';
-import { runTool } from './child.js';
+import { compiled } from './c-program.ts';
+import { runTool } from './child.ts';
 
 export interface Target {
   readonly protocol: 'http' | 'grpc' | 'mongodb';

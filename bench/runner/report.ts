@@ -1,9 +1,9 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { root } from './child.js';
-import type { Bench, Figure, Series } from './row.js';
-import { median, spread, verdict } from './statistics.js';
+import { root } from './child.ts';
+import type { Bench, Figure, Series } from './row.ts';
+import { median, spread, verdict } from './statistics.ts';
 
 /** How a row ended: with figures, or with the reason why there are none. */
 export interface RowResult {

@@ -2,10 +2,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CairnClient } from '../../src/client/index.js';
-import { startCairn, type CairnNode } from './cairn-node.js';
-import { root, runTool } from './child.js';
-import { localPort } from './loopback.js';
+import type { CairnClient } from '../../src/client/index.ts';
+import { startCairn, type CairnNode } from './cairn-node.ts';
+import { root, runTool } from './child.ts';
+import { localPort } from './loopback.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const LOGIN_ATTEMPTS = 60;

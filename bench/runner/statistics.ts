@@ -1,5 +1,5 @@
-import { endedChildrenCpuMs } from './child.js';
-import type { Bar, Figure, Series } from './row.js';
+import { endedChildrenCpuMs } from './child.ts';
+import type { Bar, Figure, Series } from './row.ts';
 
 export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);

@@ -2,14 +2,14 @@
 // a shared machine changes by half within minutes, which would hide a loss of a tenth. So both nodes
 // get their load at the same time, and meet the same noise.
 import path from 'node:path';
-import { MANY_PARTITIONS } from '../runner/cairn-cluster.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { isInstalled } from '../runner/child.js';
-import { buildForBench } from '../runner/commit-build.js';
-import { compact, KEY_COUNT, preload, rangeKeyOf } from '../runner/data-set.js';
-import { sendLoad, type Call } from '../runner/http-load.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../runner/row.js';
-import { ratioFigure } from '../runner/statistics.js';
+import { MANY_PARTITIONS } from '../runner/cairn-cluster.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { isInstalled } from '../runner/child.ts';
+import { buildForBench } from '../runner/commit-build.ts';
+import { compact, KEY_COUNT, preload, rangeKeyOf } from '../runner/data-set.ts';
+import { sendLoad, type Call } from '../runner/http-load.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../runner/row.ts';
+import { ratioFigure } from '../runner/statistics.ts';
 
 const BAR: Bar = { reach: 1, aim: 0.7, better: 'lower' };
 const SECONDS = 2;

@@ -1,10 +1,10 @@
 // Runs the autocannon commands of docs/benchmarks.md, which users can repeat against any node.
 import path from 'node:path';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { root, runTool } from '../runner/child.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, median, plainFigure } from '../runner/statistics.js';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { root, runTool } from '../runner/child.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, median, plainFigure } from '../runner/statistics.ts';
 
 const BODY = '{"value":{"name":"John","age":30}}';
 

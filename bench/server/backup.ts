@@ -1,11 +1,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { root, runTool } from '../runner/child.js';
-import { KEY_COUNT } from '../runner/data-set.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure } from '../runner/statistics.js';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { root, runTool } from '../runner/child.ts';
+import { KEY_COUNT } from '../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure } from '../runner/statistics.ts';
 
 const PUTS_PER_SECOND = 2000;
 /** A backup writes a file in this time, so each round has one. */

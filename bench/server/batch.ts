@@ -1,10 +1,10 @@
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT, userKeyOf, VALUE_TEXT } from '../runner/data-set.js';
-import { etcdTxn } from '../runner/etcd-requests.js';
-import { Etcd } from '../runner/etcd.js';
-import { httpLoad, httpLoadTool, PUTS_PER_BATCH } from '../runner/http-load.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { KEY_COUNT, userKeyOf, VALUE_TEXT } from '../runner/data-set.ts';
+import { etcdTxn } from '../runner/etcd-requests.ts';
+import { Etcd } from '../runner/etcd.ts';
+import { httpLoad, httpLoadTool, PUTS_PER_BATCH } from '../runner/http-load.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure, type Contestant } from '../runner/statistics.ts';
 
 const CONNECTIONS = 8;
 /** The distance between consecutive keys, as in bench/wrk/batch.lua. */

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { ratioFigure } from '../runner/statistics.js';
-import { LONG_WORK, type LongWork } from './long-work.js';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { ratioFigure } from '../runner/statistics.ts';
+import { LONG_WORK, type LongWork } from './long-work.ts';
 
 /**
  * Requests under way on each connection. Further ones wait, and their latency includes the wait.

@@ -1,9 +1,9 @@
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { KEY_COUNT } from '../runner/data-set.js';
-import { redisBenchmark, startRedis } from '../runner/redis.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure } from '../runner/statistics.js';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { KEY_COUNT } from '../runner/data-set.ts';
+import { redisBenchmark, startRedis } from '../runner/redis.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure } from '../runner/statistics.ts';
 
 const CLIENTS = 50;
 

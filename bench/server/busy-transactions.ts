@@ -1,12 +1,12 @@
 // Transactions across the four partitions that three nodes have after their first split: at a rate that a small shop
 // needs, and at five times the rate that the cluster can carry.
-import { Prng } from '../../sim/prng.js';
-import { CairnClient, ClientError } from '../../src/client/index.js';
-import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import { binarySender, closedLoad, framesOf, httpSender, openLoad, type Sender } from '../runner/open-load.js';
-import type { Bar, Bench, Figure, Row } from '../runner/row.js';
-import { httpPost } from '../runner/socket-load.js';
-import { median, percentile, plainFigure, ratioFigure } from '../runner/statistics.js';
+import { Prng } from '../../sim/prng.ts';
+import { CairnClient, ClientError } from '../../src/client/index.ts';
+import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.ts';
+import { binarySender, closedLoad, framesOf, httpSender, openLoad, type Sender } from '../runner/open-load.ts';
+import type { Bar, Bench, Figure, Row } from '../runner/row.ts';
+import { httpPost } from '../runner/socket-load.ts';
+import { median, percentile, plainFigure, ratioFigure } from '../runner/statistics.ts';
 
 const PARTITIONS = 4;
 const COUNTERS = ['orders:count', 'orders:revenue', 'stock:tea'];

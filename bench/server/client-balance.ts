@@ -1,10 +1,10 @@
 // How evenly one busy client spreads its reads. The nodes count the requests, including the client's probes.
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../src/client/index.js';
-import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import type { Bar, Bench, Figure, Row } from '../runner/row.js';
-import { plainFigure, sum } from '../runner/statistics.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.ts';
+import type { Bar, Bench, Figure, Row } from '../runner/row.ts';
+import { plainFigure, sum } from '../runner/statistics.ts';
 
 const SIZES = [4, 6, 9];
 const TAGS = 4096;

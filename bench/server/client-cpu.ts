@@ -1,13 +1,13 @@
 // What a call costs the application: the TypeScript client beside ioredis. Both run at the same time, each in a process
 // of its own, so a change in the machine's speed affects both alike.
 import path from 'node:path';
-import type { CallPlan } from '../peers/calling-application.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { root, runTool } from '../runner/child.js';
-import { KEY_COUNT, preload, userKeyOf, valueOf } from '../runner/data-set.js';
-import { startRedis } from '../runner/redis.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { ratioFigure } from '../runner/statistics.js';
+import type { CallPlan } from '../peers/calling-application.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { root, runTool } from '../runner/child.ts';
+import { KEY_COUNT, preload, userKeyOf, valueOf } from '../runner/data-set.ts';
+import { startRedis } from '../runner/redis.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { ratioFigure } from '../runner/statistics.ts';
 
 const WARM_UP_MS = 5000;
 

@@ -1,17 +1,17 @@
 // What a GET costs in a cluster of three, as a multiple of its cost on three separate nodes, which share the cores
 // alike. A stale GET needs no other node, so it shows what the cluster's code costs without any network.
 import path from 'node:path';
-import { encodeRequestFrame, wire } from '../../src/encoding/codec/client-protocol.js';
-import { compiled } from '../runner/c-program.js';
-import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { isInstalled } from '../runner/child.js';
-import { preload, rangeKeyOf } from '../runner/data-set.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../runner/row.js';
-import { ratioFigure, sum } from '../runner/statistics.js';
-import { LoadGenerator } from './growing-cluster/generator.js';
-import type { Layout } from './growing-cluster/layout.js';
-import { httpRequest, LOAD_KEYS, PREPARED_ID, type Load } from './growing-cluster/loads.js';
+import { encodeRequestFrame, wire } from '../../src/encoding/codec/client-protocol.ts';
+import { compiled } from '../runner/c-program.ts';
+import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { isInstalled } from '../runner/child.ts';
+import { preload, rangeKeyOf } from '../runner/data-set.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../runner/row.ts';
+import { ratioFigure, sum } from '../runner/statistics.ts';
+import { LoadGenerator } from './growing-cluster/generator.ts';
+import type { Layout } from './growing-cluster/layout.ts';
+import { httpRequest, LOAD_KEYS, PREPARED_ID, type Load } from './growing-cluster/loads.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const WARM_UP_SECONDS = 6;

@@ -2,12 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
-import { KEY_BYTES, keyLine, masterKey } from '../../src/encoding/codec/encryption-keys.js';
-import { metric, startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { compact, KEY_COUNT, preload } from '../runner/data-set.js';
-import { httpLoad, sendLoad } from '../runner/http-load.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure } from '../runner/statistics.js';
+import { KEY_BYTES, keyLine, masterKey } from '../../src/encoding/codec/encryption-keys.ts';
+import { metric, startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { compact, KEY_COUNT, preload } from '../runner/data-set.ts';
+import { httpLoad, sendLoad } from '../runner/http-load.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure } from '../runner/statistics.ts';
 
 const CONNECTIONS = 64;
 /** The differences are small, so the row has more rounds than others. */

@@ -1,7 +1,7 @@
 import path from 'node:path';
-import { root, runTool } from '../runner/child.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { ratioFigure } from '../runner/statistics.js';
+import { root, runTool } from '../runner/child.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { ratioFigure } from '../runner/statistics.ts';
 
 interface MicroResult {
   readonly result: readonly { readonly name: string; readonly engine: number; readonly level: number }[];

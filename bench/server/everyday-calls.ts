@@ -3,18 +3,18 @@
 // the same way.
 import path from 'node:path';
 import type { Redis as RedisClient } from 'ioredis6';
-import { CairnClient } from '../../src/client/index.js';
-import { microsecondsPerCall } from '../runner/call-cost.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { isInstalled, type Child } from '../runner/child.js';
-import { VALUE_TEXT, valueOf } from '../runner/data-set.js';
-import { startRedis } from '../runner/redis.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { startSecureCluster, type SecureCluster } from '../runner/secure-cluster.js';
-import { plainFigure, sum } from '../runner/statistics.js';
-import { computedRate } from './targets/computed-rate.js';
-import type { Operation } from './targets/loads.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { microsecondsPerCall } from '../runner/call-cost.ts';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { isInstalled, type Child } from '../runner/child.ts';
+import { VALUE_TEXT, valueOf } from '../runner/data-set.ts';
+import { startRedis } from '../runner/redis.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { startSecureCluster, type SecureCluster } from '../runner/secure-cluster.ts';
+import { plainFigure, sum } from '../runner/statistics.ts';
+import { computedRate } from './targets/computed-rate.ts';
+import type { Operation } from './targets/loads.ts';
 
 const KEYS = 20_000;
 const KEYS_PER_BATCH = 1000;

@@ -3,13 +3,13 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../src/client/index.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { stopAll, type Child } from '../runner/child.js';
-import { EtcdClient, GrpcError } from '../runner/etcd-client.js';
-import { Etcd } from '../runner/etcd.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { ratioFigure } from '../runner/statistics.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { stopAll, type Child } from '../runner/child.ts';
+import { EtcdClient, GrpcError } from '../runner/etcd-client.ts';
+import { Etcd } from '../runner/etcd.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { ratioFigure } from '../runner/statistics.ts';
 
 const SIGNALS = { kill: 'SIGKILL', freeze: 'SIGSTOP' } as const;
 const PAUSE_MS = 5;

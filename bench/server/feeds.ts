@@ -2,15 +2,15 @@
 // The sink is a webhook on this machine that parses every batch. Each round ends by checking that
 // the sink has got as many changes as were written.
 import path from 'node:path';
-import { CairnClient } from '../../src/client/index.js';
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT, post, valueOf } from '../runner/data-set.js';
-import { httpLoadTool, PUTS_PER_BATCH, sendLoad } from '../runner/http-load.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, percentile, ratioFigure } from '../runner/statistics.js';
-import { Watchers } from '../runner/watchers.js';
-import { WebhookReceiver } from '../runner/webhook-receiver.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { KEY_COUNT, post, valueOf } from '../runner/data-set.ts';
+import { httpLoadTool, PUTS_PER_BATCH, sendLoad } from '../runner/http-load.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, percentile, ratioFigure } from '../runner/statistics.ts';
+import { Watchers } from '../runner/watchers.ts';
+import { WebhookReceiver } from '../runner/webhook-receiver.ts';
 
 /** Between two puts whose delay is measured: each is to be seen alone. */
 const PAUSE_MS = 2;

@@ -1,10 +1,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { Prng } from '../../sim/prng.js';
-import { runCommand, startBackup, startCairn } from '../runner/cairn-node.js';
-import { root, runTool } from '../runner/child.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
+import { Prng } from '../../sim/prng.ts';
+import { runCommand, startBackup, startCairn } from '../runner/cairn-node.ts';
+import { root, runTool } from '../runner/child.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure, type Contestant } from '../runner/statistics.ts';
 
 const LINES = 200_000;
 const TEXT_CHARACTERS = 880;

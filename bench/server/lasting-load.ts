@@ -3,13 +3,13 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../src/client/index.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { diskBytes } from '../runner/data-files.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { plainFigure } from '../runner/statistics.js';
-import { OPERATIONS } from './targets/report.js';
-import { documentOf } from './value-sizes.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { diskBytes } from '../runner/data-files.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { plainFigure } from '../runner/statistics.ts';
+import { OPERATIONS } from './targets/report.ts';
+import { documentOf } from './value-sizes.ts';
 
 const SIZES = [
   { name: '100-bytes', title: '100 bytes', bytes: 100 },

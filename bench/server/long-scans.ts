@@ -1,9 +1,9 @@
 import path from 'node:path';
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { runCommand, startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT, preload } from '../runner/data-set.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, median, plainFigure, ratioFigure, type Contestant } from '../runner/statistics.js';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { runCommand, startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { KEY_COUNT, preload } from '../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, median, plainFigure, ratioFigure, type Contestant } from '../runner/statistics.ts';
 
 const KEYS = 1_000_000;
 const CLIENTS = 64;

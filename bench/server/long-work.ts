@@ -1,7 +1,7 @@
 // Requests that keep a node busy for many milliseconds. The row `beside-work` measures other clients beside them.
 
-import type { CairnNode } from '../runner/cairn-node.js';
-import { valueOf } from '../runner/data-set.js';
+import type { CairnNode } from '../runner/cairn-node.ts';
+import { valueOf } from '../runner/data-set.ts';
 
 export interface LongWork {
   readonly name: string;

@@ -8,13 +8,13 @@ import https from 'node:https';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { findUws } from '../../src/platform/http/uws-library.js';
-import { runCommand, runtimeOf, startCairn } from '../runner/cairn-node.js';
-import { isInstalled, root, type Child } from '../runner/child.js';
-import { preload, userKeyOf } from '../runner/data-set.js';
-import { sendLoad } from '../runner/http-load.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../runner/row.js';
-import { ratioFigure, sum } from '../runner/statistics.js';
+import { findUws } from '../../src/platform/http/uws-library.ts';
+import { runCommand, runtimeOf, startCairn } from '../runner/cairn-node.ts';
+import { isInstalled, root, type Child } from '../runner/child.ts';
+import { preload, userKeyOf } from '../runner/data-set.ts';
+import { sendLoad } from '../runner/http-load.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../runner/row.ts';
+import { ratioFigure, sum } from '../runner/statistics.ts';
 
 /** The bars are multiples of the reference's CPU time, without TLS. */
 const UWS_BARS: Readonly<Record<Method, Bar>> = {

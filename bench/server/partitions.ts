@@ -1,16 +1,16 @@
 // What a cluster of three nodes gains from fewer partitions. Both clusters get their load at the same time, so both meet
 // the same noise. The busiest node has a figure of its own, because with one partition a single node leads all writes.
 import path from 'node:path';
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { MANY_PARTITIONS, startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import { isInstalled } from '../runner/child.js';
-import { byClient, CALLS_PER_NODE, CLUSTER_KEYS, loadKeys, overHttp } from '../runner/cluster-load.js';
-import { RANGES_PER_NODE, type Send } from '../runner/cluster-load.js';
-import { buildForBench } from '../runner/commit-build.js';
-import { valueOf } from '../runner/data-set.js';
-import { sendLoad } from '../runner/http-load.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../runner/row.js';
-import { ratioFigure, sum } from '../runner/statistics.js';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { MANY_PARTITIONS, startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.ts';
+import { isInstalled } from '../runner/child.ts';
+import { byClient, CALLS_PER_NODE, CLUSTER_KEYS, loadKeys, overHttp } from '../runner/cluster-load.ts';
+import { RANGES_PER_NODE, type Send } from '../runner/cluster-load.ts';
+import { buildForBench } from '../runner/commit-build.ts';
+import { valueOf } from '../runner/data-set.ts';
+import { sendLoad } from '../runner/http-load.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../runner/row.ts';
+import { ratioFigure, sum } from '../runner/statistics.ts';
 
 /** Six processes that share a few cores need this long to optimize their code. */
 const WARM_UP_SECONDS = 10;

@@ -1,13 +1,13 @@
 // The nodes' CPU time for a booking: a transaction that reads ten keys, and writes one of them. It reads the keys either
 // by their names or as a range, and the two forms take turns in each round.
 import path from 'node:path';
-import { CairnClient, type Transaction } from '../../src/client/index.js';
-import { microsecondsPerCall } from '../runner/call-cost.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { valueOf } from '../runner/data-set.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { ratioFigure, sum } from '../runner/statistics.js';
+import { CairnClient, type Transaction } from '../../src/client/index.ts';
+import { microsecondsPerCall } from '../runner/call-cost.ts';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { valueOf } from '../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { ratioFigure, sum } from '../runner/statistics.ts';
 
 /** The bookings go through the shows in order, so those in flight do not conflict. */
 const SHOWS = 5000;

@@ -1,12 +1,12 @@
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { compact, KEY_COUNT, rangeKeyOf } from '../runner/data-set.js';
-import { etcdRange } from '../runner/etcd-requests.js';
-import { Etcd } from '../runner/etcd.js';
-import { httpLoad, httpLoadTool } from '../runner/http-load.js';
-import type { Bar, Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure } from '../runner/statistics.js';
-import { fillBinary } from './binary-get.js';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { compact, KEY_COUNT, rangeKeyOf } from '../runner/data-set.ts';
+import { etcdRange } from '../runner/etcd-requests.ts';
+import { Etcd } from '../runner/etcd.ts';
+import { httpLoad, httpLoadTool } from '../runner/http-load.ts';
+import type { Bar, Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure } from '../runner/statistics.ts';
+import { fillBinary } from './binary-get.ts';
 
 const CONNECTIONS = 8;
 const ITEMS = 100;

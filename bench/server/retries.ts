@@ -1,11 +1,11 @@
-import { CairnClient } from '../../src/client/index.js';
-import { SessionSlots } from '../../src/client/session-slots.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT, valueOf } from '../runner/data-set.js';
-import { httpLoad } from '../runner/http-load.js';
-import type { Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { SessionSlots } from '../../src/client/session-slots.ts';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { KEY_COUNT, valueOf } from '../runner/data-set.ts';
+import { httpLoad } from '../runner/http-load.ts';
+import type { Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure, type Contestant } from '../runner/statistics.ts';
 
 const CONNECTIONS = 64;
 const PUTS_IN_PROGRESS = 256;

@@ -1,13 +1,13 @@
-import type { Prng } from '../../sim/prng.js';
-import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
-import { KEY_COUNT, preload, userKeyOf, VALUE_TEXT } from '../runner/data-set.js';
-import { etcdGet, etcdPut } from '../runner/etcd-requests.js';
-import { Etcd } from '../runner/etcd.js';
-import { httpLoad, httpLoadTool } from '../runner/http-load.js';
-import type { Request, RequestSequence } from '../runner/replay.js';
-import type { Bar, Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure, type Contestant } from '../runner/statistics.js';
+import type { Prng } from '../../sim/prng.ts';
+import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.ts';
+import { startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.ts';
+import { KEY_COUNT, preload, userKeyOf, VALUE_TEXT } from '../runner/data-set.ts';
+import { etcdGet, etcdPut } from '../runner/etcd-requests.ts';
+import { Etcd } from '../runner/etcd.ts';
+import { httpLoad, httpLoadTool } from '../runner/http-load.ts';
+import type { Request, RequestSequence } from '../runner/replay.ts';
+import type { Bar, Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure, type Contestant } from '../runner/statistics.ts';
 
 const CLIENTS = 64;
 const STREAMS = 16;

@@ -1,13 +1,13 @@
-import { binaryLoad, buildBinaryLoad, type BinaryLoadResult, type TxnLoad } from '../runner/binary-load.js';
-import { MANY_PARTITIONS, startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn } from '../runner/cairn-node.js';
-import { KEY_COUNT, VALUE_TEXT } from '../runner/data-set.js';
-import { etcdTxn } from '../runner/etcd-requests.js';
-import { Etcd } from '../runner/etcd.js';
-import { partitionTags } from '../runner/partition-tags.js';
-import type { RequestSequence } from '../runner/replay.js';
-import type { Bar, Bench, Figure, Row } from '../runner/row.js';
-import { interleave, ratioFigure } from '../runner/statistics.js';
+import { binaryLoad, buildBinaryLoad, type BinaryLoadResult, type TxnLoad } from '../runner/binary-load.ts';
+import { MANY_PARTITIONS, startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn } from '../runner/cairn-node.ts';
+import { KEY_COUNT, VALUE_TEXT } from '../runner/data-set.ts';
+import { etcdTxn } from '../runner/etcd-requests.ts';
+import { Etcd } from '../runner/etcd.ts';
+import { partitionTags } from '../runner/partition-tags.ts';
+import type { RequestSequence } from '../runner/replay.ts';
+import type { Bar, Bench, Figure, Row } from '../runner/row.ts';
+import { interleave, ratioFigure } from '../runner/statistics.ts';
 
 const CLIENTS = 64;
 /** V8 compiles the last functions after tens of thousands of transactions, and takes a core for that. */

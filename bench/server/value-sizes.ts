@@ -4,14 +4,14 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../src/client/index.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { root, type Child } from '../runner/child.js';
-import { startMongo } from '../runner/mongodb.js';
-import { startRedis } from '../runner/redis.js';
-import { Unavailable, type Bench, type Figure, type Row } from '../runner/row.js';
-import { plainFigure, sum } from '../runner/statistics.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { root, type Child } from '../runner/child.ts';
+import { startMongo } from '../runner/mongodb.ts';
+import { startRedis } from '../runner/redis.ts';
+import { Unavailable, type Bench, type Figure, type Row } from '../runner/row.ts';
+import { plainFigure, sum } from '../runner/statistics.ts';
 
 export const VALUE_KILOBYTES = [2, 20, 200] as const;
 /** In the order of their measurement. */

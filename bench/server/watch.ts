@@ -1,11 +1,11 @@
-import { CairnClient } from '../../src/client/index.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
-import { metric, startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { preload } from '../runner/data-set.js';
-import { httpLoad, httpLoadTool } from '../runner/http-load.js';
-import type { Bar, Bench, Figure, Row, Series } from '../runner/row.js';
-import { interleave, median, percentile, ratioFigure } from '../runner/statistics.js';
-import { Watchers } from '../runner/watchers.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startCairnCluster } from '../runner/cairn-cluster.ts';
+import { metric, startCairn, type CairnNode } from '../runner/cairn-node.ts';
+import { preload } from '../runner/data-set.ts';
+import { httpLoad, httpLoadTool } from '../runner/http-load.ts';
+import type { Bar, Bench, Figure, Row, Series } from '../runner/row.ts';
+import { interleave, median, percentile, ratioFigure } from '../runner/statistics.ts';
+import { Watchers } from '../runner/watchers.ts';
 
 const MANY = 10_000;
 /** A node allows 64. */

@@ -1,9 +1,9 @@
 // The checker of the rule appends-have-no-gaps, and of updates and filter comparisons. Clients do not
 // learn the outcome of each call, so their answers are compared with the rows of committed entries.
 
-import { REVISIONS_PER_MS } from '../../src/base/times.js';
-import { InvariantViolation } from './invariant-violation.js';
-import type { RowHistory } from './queries/row-history.js';
+import { REVISIONS_PER_MS } from '../../src/base/times.ts';
+import { InvariantViolation } from './invariant-violation.ts';
+import type { RowHistory } from './queries/row-history.ts';
 
 const RULE = 'appends-have-no-gaps';
 /** The records of retries expire after a day, which passes at once if a clock is that far ahead. */

@@ -5,16 +5,16 @@
 // also holds while random faults overlap.
 
 import assert from 'node:assert/strict';
-import { hashKey } from '../../src/database/commands/key.js';
-import { keyAfter } from '../../src/database/reads/user-keys.js';
-import { parseQuery } from '../../src/encoding/json/query/parse-request.js';
-import type { Node } from '../../src/server/node/node.js';
-import { askTransaction } from '../cluster/client-transaction.js';
-import type { Host } from '../cluster/host.js';
-import { arriving } from '../cluster/sim-client.js';
-import type { StagedCluster } from '../cluster/staged-cluster.js';
-import { keyIn } from '../cluster/zones/key-in.js';
-import { put } from '../writing.js';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { keyAfter } from '../../src/database/reads/user-keys.ts';
+import { parseQuery } from '../../src/encoding/json/query/parse-request.ts';
+import type { Node } from '../../src/server/node/node.ts';
+import { askTransaction } from '../cluster/client-transaction.ts';
+import type { Host } from '../cluster/host.ts';
+import { arriving } from '../cluster/sim-client.ts';
+import type { StagedCluster } from '../cluster/staged-cluster.ts';
+import { keyIn } from '../cluster/zones/key-in.ts';
+import { put } from '../writing.ts';
 
 const PREFIX = 'available:';
 const RANGE = { startKey: Buffer.from(PREFIX), endKey: Buffer.from(`${PREFIX}~`) };

@@ -1,10 +1,10 @@
-import { revisionAtMs, revisionToMs } from '../../src/base/times.js';
-import { endOf, expiryClockOf } from '../../src/database/commands/content.js';
-import type { EtcdFields } from '../../src/storage/lsm/record.js';
-import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
-import { shorten, type Operation } from './operation.js';
-import { isInRange, type Scan, type ScanItem } from './scan.js';
-import type { Transaction } from './transaction.js';
+import { revisionAtMs, revisionToMs } from '../../src/base/times.ts';
+import { endOf, expiryClockOf } from '../../src/database/commands/content.ts';
+import type { EtcdFields } from '../../src/storage/lsm/record.ts';
+import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.ts';
+import { shorten, type Operation } from './operation.ts';
+import { isInRange, type Scan, type ScanItem } from './scan.ts';
+import type { Transaction } from './transaction.ts';
 
 export interface RestoredItem extends ScanItem {
   /** 0: it never expires. */

@@ -2,12 +2,12 @@
 // each reader gets a private copy of its block here, which is poisoned as soon as the rule allows. A reader that keeps
 // a view for too long then returns garbage, and the checkers of its results report that.
 
-import { copyBytes } from '../../src/base/bytes.js';
-import type { Extent } from '../../src/storage/engine/cache/block-arena.js';
-import { BlockCache, type WantedBlock } from '../../src/storage/engine/cache/block-cache.js';
-import type { BlockContents } from '../../src/storage/engine/cache/packed-block.js';
-import { Block, MAX_REUSED_BLOCK_BYTES, type ReadKind } from '../../src/storage/lsm/table/block.js';
-import { InvariantViolation } from './invariant-violation.js';
+import { copyBytes } from '../../src/base/bytes.ts';
+import type { Extent } from '../../src/storage/engine/cache/block-arena.ts';
+import { BlockCache, type WantedBlock } from '../../src/storage/engine/cache/block-cache.ts';
+import type { BlockContents } from '../../src/storage/engine/cache/packed-block.ts';
+import { Block, MAX_REUSED_BLOCK_BYTES, type ReadKind } from '../../src/storage/lsm/table/block.ts';
+import { InvariantViolation } from './invariant-violation.ts';
 
 const RULE = 'blocks-in-use-stay-intact';
 const POISON = 0xd8;

@@ -1,5 +1,5 @@
-import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../src/base/times.js';
-import { InvariantViolation } from './invariant-violation.js';
+import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../src/base/times.ts';
+import { InvariantViolation } from './invariant-violation.ts';
 
 /** How far ahead of the voters' median clock a leader may be (`groups/host/cluster-clocks.ts`). */
 const AHEAD_MS = 500;

@@ -1,4 +1,4 @@
-import type { LogMirror } from './log-mirror.js';
+import type { LogMirror } from './log-mirror.ts';
 
 interface CommittedEntry {
   readonly term: number;

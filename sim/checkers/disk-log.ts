@@ -1,4 +1,4 @@
-import type { PersistRequest } from '../../src/replication/raft/ready.js';
+import type { PersistRequest } from '../../src/replication/raft/ready.ts';
 
 interface Write {
   readonly sequence: number;

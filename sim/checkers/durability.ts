@@ -1,5 +1,5 @@
-import { byKey } from './linearizability.js';
-import { describeOperation, type Operation } from './operation.js';
+import { byKey } from './linearizability.ts';
+import { describeOperation, type Operation } from './operation.ts';
 
 export interface FinalValue {
   readonly value: string;

@@ -5,13 +5,13 @@
  * before in the same block, so each plain block with such a key shows the mark once. An envelope is known by the id of
  * a key at its beginning, which the nonce follows (src/encoding/codec/FORMAT.md).
  */
-import { keyIdText, PLAIN, type KeyId } from '../../src/base/key-id.js';
-import { ENVELOPE_BYTES } from '../../src/encoding/codec/cipher.js';
-import { MANIFEST_RECORD_HEADER_BYTES } from '../../src/storage/engine/manifest/format.js';
-import { FIRST_RECORD_OFFSET, RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../src/storage/log/format.js';
-import type { EncryptionStatus } from '../../src/base/encryption-status.js';
-import type { SimDisk } from '../ports/sim-disk.js';
-import { InvariantViolation } from './invariant-violation.js';
+import { keyIdText, PLAIN, type KeyId } from '../../src/base/key-id.ts';
+import { ENVELOPE_BYTES } from '../../src/encoding/codec/cipher.ts';
+import { MANIFEST_RECORD_HEADER_BYTES } from '../../src/storage/engine/manifest/format.ts';
+import { FIRST_RECORD_OFFSET, RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../src/storage/log/format.ts';
+import type { EncryptionStatus } from '../../src/base/encryption-status.ts';
+import type { SimDisk } from '../ports/sim-disk.ts';
+import { InvariantViolation } from './invariant-violation.ts';
 
 /** No part of it repeats, and it is too long to appear in ciphertext by chance. */
 export const MARK = 'QzXwJyKv';

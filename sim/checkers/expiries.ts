@@ -1,6 +1,6 @@
-import { revisionToMs } from '../../src/base/times.js';
-import type { Condition, Operation } from './operation.js';
-import type { Sighting } from './sighting.js';
+import { revisionToMs } from '../../src/base/times.ts';
+import type { Condition, Operation } from './operation.ts';
+import type { Sighting } from './sighting.ts';
 
 /** Expiries have no client. */
 const NOBODY = -1;

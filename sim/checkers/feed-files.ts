@@ -1,6 +1,6 @@
-import type { ClientCalls, FedChange } from './feeds.js';
-import { describeWrite, KnownWrites } from './known-writes.js';
-import { isInRange } from './scan.js';
+import type { ClientCalls, FedChange } from './feeds.ts';
+import { describeWrite, KnownWrites } from './known-writes.ts';
+import { isInRange } from './scan.ts';
 
 /** The file `changes/F-T.ndjson.gz`. */
 export interface FedFile {

@@ -1,10 +1,10 @@
-import { readTimestampAtMs, revisionToMs } from '../../src/base/times.js';
-import { KnownWrites } from './known-writes.js';
-import type { Operation } from './operation.js';
-import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.js';
-import type { Transaction } from './transaction.js';
-import type { Watched, WatchedEvent } from './watched.js';
-import { checkWatches, leastEndOf } from './watches.js';
+import { readTimestampAtMs, revisionToMs } from '../../src/base/times.ts';
+import { KnownWrites } from './known-writes.ts';
+import type { Operation } from './operation.ts';
+import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.ts';
+import type { Transaction } from './transaction.ts';
+import type { Watched, WatchedEvent } from './watched.ts';
+import { checkWatches, leastEndOf } from './watches.ts';
 
 export interface FedChange extends Pick<WatchedEvent, 'key' | 'value' | 'revision' | 'previous'> {
   readonly kind: WatchedEvent['kind'] | 'state';

@@ -1,6 +1,6 @@
-import { modelMatches } from './queries/filter-model.js';
-import { isInRange, type Scan } from './scan.js';
-import type { Watched, WatchedEvent } from './watched.js';
+import { modelMatches } from './queries/filter-model.ts';
+import { isInRange, type Scan } from './scan.ts';
+import type { Watched, WatchedEvent } from './watched.ts';
 
 /** What a client holds of a key: a value, or null for none. Undefined if it has not learnt that. */
 type Held = string | null | undefined;

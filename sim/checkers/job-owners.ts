@@ -1,4 +1,4 @@
-import { InvariantViolation } from './invariant-violation.js';
+import { InvariantViolation } from './invariant-violation.ts';
 
 /**
  * Rule one-owner-for-a-job. An ownership id is an epoch of the job's setting that names a node, or a term

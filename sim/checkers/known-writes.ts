@@ -1,7 +1,7 @@
-import { describeOperation, type Operation } from './operation.js';
-import type { Scan } from './scan.js';
-import { sightingsOf } from './sightings.js';
-import type { Transaction } from './transaction.js';
+import { describeOperation, type Operation } from './operation.ts';
+import type { Scan } from './scan.ts';
+import { sightingsOf } from './sightings.ts';
+import type { Transaction } from './transaction.ts';
 
 /** A write that took place for certain, at a revision that somebody was told. */
 export interface KnownWrite {

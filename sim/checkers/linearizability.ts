@@ -1,6 +1,6 @@
-import { LinearizationSearch, type Placement, type Stuck } from './linearization-search.js';
-import { describeOperation, type Operation } from './operation.js';
-import { describeState } from './register.js';
+import { LinearizationSearch, type Placement, type Stuck } from './linearization-search.ts';
+import { describeOperation, type Operation } from './operation.ts';
+import { describeState } from './register.ts';
 
 /** Why one key's history is not linearizable. */
 export interface LinearizabilityViolation {

@@ -1,5 +1,5 @@
-import type { Operation } from './operation.js';
-import { EMPTY_REGISTER, stepRegister, UNTOLD, type RegisterState } from './register.js';
+import type { Operation } from './operation.ts';
+import { EMPTY_REGISTER, stepRegister, UNTOLD, type RegisterState } from './register.ts';
 
 /** One operation in the order that was found, and the state after it. */
 export interface Placement {

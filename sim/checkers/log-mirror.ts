@@ -1,4 +1,4 @@
-import { assert } from '../../src/base/assert.js';
+import { assert } from '../../src/base/assert.ts';
 
 export interface LogEntry {
   readonly index: number;

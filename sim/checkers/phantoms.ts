@@ -1,5 +1,5 @@
-import { InvariantViolation } from './invariant-violation.js';
-import type { Row } from './queries/written-entries.js';
+import { InvariantViolation } from './invariant-violation.ts';
+import type { Row } from './queries/written-entries.ts';
 
 /** The response to a transaction that has compared one range. Keys are bytes as latin1. */
 export interface ComparedRange {

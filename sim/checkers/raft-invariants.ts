@@ -1,7 +1,7 @@
-import { CommittedEntries } from './committed-entries.js';
-import { InvariantViolation } from './invariant-violation.js';
-import { LogMirror, type LogEntry } from './log-mirror.js';
-import { RevisionOrder, type AppliedEntry } from './revision-order.js';
+import { CommittedEntries } from './committed-entries.ts';
+import { InvariantViolation } from './invariant-violation.ts';
+import { LogMirror, type LogEntry } from './log-mirror.ts';
+import { RevisionOrder, type AppliedEntry } from './revision-order.ts';
 
 /** What a replica reads from its disk when its process starts. */
 export interface RecoveredReplica {

@@ -1,4 +1,4 @@
-import type { Condition, Operation } from './operation.js';
+import type { Condition, Operation } from './operation.ts';
 
 /** The revision of a present value, if nobody was told it yet. */
 export const UNTOLD = -1;

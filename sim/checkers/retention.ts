@@ -1,4 +1,4 @@
-import type { Node } from '../../src/server/node/node.js';
+import type { Node } from '../../src/server/node/node.ts';
 
 /**
  * Rule consumers-keep-their-history: whether a compaction that began now would keep what a consumer

@@ -1,4 +1,4 @@
-import { META_GROUP } from '../../src/replication/groups/group-ids.js';
+import { META_GROUP } from '../../src/replication/groups/group-ids.ts';
 
 /** An entry that a replica applied. */
 export interface AppliedEntry {

@@ -1,8 +1,8 @@
-import { hashKey } from '../../src/database/commands/key.js';
-import type { Finding } from '../../src/server/salvage/findings.js';
-import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
-import type { Operation } from './operation.js';
-import type { ScanItem } from './scan.js';
+import { hashKey } from '../../src/database/commands/key.ts';
+import type { Finding } from '../../src/server/salvage/findings.ts';
+import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.ts';
+import type { Operation } from './operation.ts';
+import type { ScanItem } from './scan.ts';
 
 export interface Salvaged {
   readonly items: readonly ScanItem[];

@@ -1,4 +1,4 @@
-import type { Operation } from './operation.js';
+import type { Operation } from './operation.ts';
 
 export interface ScanItem {
   readonly key: string;

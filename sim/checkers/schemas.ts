@@ -1,5 +1,5 @@
-import type { Operation } from './operation.js';
-import type { Transaction } from './transaction.js';
+import type { Operation } from './operation.ts';
+import type { Transaction } from './transaction.ts';
 
 /** Keys that begin with this have a schema in some runs. */
 export const SCHEMA_PREFIX = 'key:';

@@ -1,9 +1,9 @@
-import { REVISIONS_PER_MS } from '../../src/base/times.js';
-import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
-import { describeOperation, type Operation } from './operation.js';
-import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.js';
-import { checkOrder, type SerialEvent } from './serial-order.js';
-import { describeTransaction, keysChanged, revisionsTold, type Transaction } from './transaction.js';
+import { REVISIONS_PER_MS } from '../../src/base/times.ts';
+import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.ts';
+import { describeOperation, type Operation } from './operation.ts';
+import { compareKeys, isInRange, type Scan, type ScanItem } from './scan.ts';
+import { checkOrder, type SerialEvent } from './serial-order.ts';
+import { describeTransaction, keysChanged, revisionsTold, type Transaction } from './transaction.ts';
 
 export interface SerializabilityViolation {
   readonly rule:

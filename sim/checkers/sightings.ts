@@ -1,8 +1,8 @@
-import type { Operation } from './operation.js';
-import type { Scan, ScanItem } from './scan.js';
-import type { Sighting } from './sighting.js';
-import type { StaleRead } from './stale-reads.js';
-import type { Transaction } from './transaction.js';
+import type { Operation } from './operation.ts';
+import type { Scan, ScanItem } from './scan.ts';
+import type { Sighting } from './sighting.ts';
+import type { StaleRead } from './stale-reads.ts';
+import type { Transaction } from './transaction.ts';
 
 export interface Answers {
   readonly operations: readonly Operation[];

@@ -1,13 +1,13 @@
 // Compares the replicas of children with the replica of their parent, on a node that has just prepared a split. This
 // file has its own table of where each kind of row belongs, and does not use the product's router.
 
-import { etcdPartition } from '../../src/base/etcd-keys.js';
-import { EXPIRY_PARTITION_AT } from '../../src/database/commands/expiry-rows.js';
-import { keyOfIndexRow } from '../../src/database/commands/index-rows.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { PROGRESS_PARTITION_AT } from '../../src/database/index-catalog/index-progress.js';
-import { recordPayloadStart } from '../../src/storage/lsm/record.js';
-import { ATTACHMENTS, CLUSTER_DATA, EXPIRIES, INDEXES, RETRIES, USER_DATA } from '../../src/storage/lsm/row-key.js';
+import { etcdPartition } from '../../src/base/etcd-keys.ts';
+import { EXPIRY_PARTITION_AT } from '../../src/database/commands/expiry-rows.ts';
+import { keyOfIndexRow } from '../../src/database/commands/index-rows.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { PROGRESS_PARTITION_AT } from '../../src/database/index-catalog/index-progress.ts';
+import { recordPayloadStart } from '../../src/storage/lsm/record.ts';
+import { ATTACHMENTS, CLUSTER_DATA, EXPIRIES, INDEXES, RETRIES, USER_DATA } from '../../src/storage/lsm/row-key.ts';
 
 /** A version that a scan has found. */
 export interface ScannedRow {

@@ -1,4 +1,4 @@
-import { InvariantViolation } from './invariant-violation.js';
+import { InvariantViolation } from './invariant-violation.ts';
 
 /** The cluster at the moment when an automatic split begins to seal its partitions. */
 export interface AutomaticAttempt {

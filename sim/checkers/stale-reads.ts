@@ -1,7 +1,7 @@
-import { expiryMsOf } from './expiries.js';
-import { byKey } from './linearizability.js';
-import { describeOperation, type Call, type Operation } from './operation.js';
-import type { Sighting } from './sighting.js';
+import { expiryMsOf } from './expiries.ts';
+import { byKey } from './linearizability.ts';
+import { describeOperation, type Call, type Operation } from './operation.ts';
+import type { Sighting } from './sighting.ts';
 
 /** A read that was allowed to lag. Times are microseconds of the clock of all operations. */
 export interface StaleRead {

@@ -1,5 +1,5 @@
-import type { Configuration } from '../../src/replication/raft/configuration.js';
-import type { MemberId } from '../../src/replication/raft/entry.js';
+import type { Configuration } from '../../src/replication/raft/configuration.ts';
+import type { MemberId } from '../../src/replication/raft/entry.ts';
 
 /** A replica that can do its work. */
 export interface WorkingReplica {

@@ -1,6 +1,6 @@
-import { shorten, type Call, type Condition, type Operation, type Outcome } from './operation.js';
-import type { ScanItem } from './scan.js';
-import type { Sighting } from './sighting.js';
+import { shorten, type Call, type Condition, type Operation, type Outcome } from './operation.ts';
+import type { ScanItem } from './scan.ts';
+import type { Sighting } from './sighting.ts';
 
 /** Each key at most once in each list. */
 export interface TransactionCall {

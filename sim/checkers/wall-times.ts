@@ -1,7 +1,7 @@
-import { readTimestampAtTime, wallMsAt, type ClockSteps } from '../../src/base/clock-steps.js';
-import { errorOrThrow } from '../../src/base/errors.js';
-import { isoTime, type Revision } from '../../src/base/times.js';
-import { InvariantViolation } from './invariant-violation.js';
+import { readTimestampAtTime, wallMsAt, type ClockSteps } from '../../src/base/clock-steps.ts';
+import { errorOrThrow } from '../../src/base/errors.ts';
+import { isoTime, type Revision } from '../../src/base/times.ts';
+import { InvariantViolation } from './invariant-violation.ts';
 
 const RULE = 'times-mean-the-wall-clock';
 /** How wrong a converted time may be (`replication/cluster/clock-monitor.ts`), with the delay of a write. */

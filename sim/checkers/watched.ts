@@ -1,4 +1,4 @@
-import type { ScanItem } from './scan.js';
+import type { ScanItem } from './scan.ts';
 
 export interface WatchedEvent {
   readonly kind: 'put' | 'delete' | 'expire' | 'leave';

@@ -1,10 +1,10 @@
-import { endOf, expiryClockOf } from '../../src/database/commands/content.js';
-import { findWrongView } from './filtered-watches.js';
-import { KnownWrites } from './known-writes.js';
-import type { Operation } from './operation.js';
-import { isInRange, type Scan } from './scan.js';
-import type { Transaction } from './transaction.js';
-import type { WatchedEvent, Watched } from './watched.js';
+import { endOf, expiryClockOf } from '../../src/database/commands/content.ts';
+import { findWrongView } from './filtered-watches.ts';
+import { KnownWrites } from './known-writes.ts';
+import type { Operation } from './operation.ts';
+import { isInRange, type Scan } from './scan.ts';
+import type { Transaction } from './transaction.ts';
+import type { WatchedEvent, Watched } from './watched.ts';
 
 /**
  * Whether all watches kept their promise: each change once, in the order of the revisions, with

@@ -1,14 +1,14 @@
-import type { AccessChange, SigningKey } from '../../src/database/access/auth-config.js';
-import { ADMIN_ROLE, type Rule } from '../../src/base/roles.js';
-import type { Prng } from '../prng.js';
-import type { AccessChange as SeenChange, AccessState } from '../checkers/access.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { ClientHistory } from './client-history.js';
-import { FrontDoor, type ClientCalls, type Pass } from './front-door.js';
-import type { Running } from './host.js';
-import { OperatorCalls } from './operator-calls.js';
-import type { Reached } from './reached.js';
-import { ADMINISTRATOR, type SimCluster } from './sim-cluster.js';
+import type { AccessChange, SigningKey } from '../../src/database/access/auth-config.ts';
+import { ADMIN_ROLE, type Rule } from '../../src/base/roles.ts';
+import type { Prng } from '../prng.ts';
+import type { AccessChange as SeenChange, AccessState } from '../checkers/access.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import type { ClientHistory } from './client-history.ts';
+import { FrontDoor, type ClientCalls, type Pass } from './front-door.ts';
+import type { Running } from './host.ts';
+import { OperatorCalls } from './operator-calls.ts';
+import type { Reached } from './reached.ts';
+import { ADMINISTRATOR, type SimCluster } from './sim-cluster.ts';
 
 const TIMEOUT_MS = 1_500;
 const LONGEST_PAUSE_MS = 400;

@@ -1,11 +1,11 @@
-import { DETOURS, FAILPOINTS, type Detour, type Failpoint, type FailpointWatcher } from '../../src/base/failpoints.js';
-import { Prng } from '../prng.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { PlannedFault } from './fault-plan.js';
-import type { Host } from './host.js';
-import type { Reached } from './reached.js';
-import type { SimCluster } from './sim-cluster.js';
-import { FAILPOINT_FAULTS, type FailpointFault, type FaultWorld } from './failpoint-faults.js';
+import { DETOURS, FAILPOINTS, type Detour, type Failpoint, type FailpointWatcher } from '../../src/base/failpoints.ts';
+import { Prng } from '../prng.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import type { PlannedFault } from './fault-plan.ts';
+import type { Host } from './host.ts';
+import type { Reached } from './reached.ts';
+import type { SimCluster } from './sim-cluster.ts';
+import { FAILPOINT_FAULTS, type FailpointFault, type FaultWorld } from './failpoint-faults.ts';
 
 /** A failpoint at which this run repeatedly injects a fault, or a detour that the run forces. */
 export type ArmedFailpoint = PlannedFault<Failpoint | Detour>;

@@ -1,13 +1,13 @@
-import { Prng } from '../prng.js';
-import { marksOf } from './coverage.js';
-import { featuresOf, type Features } from './features/features.js';
-import { Meetings } from './features/meetings.js';
-import { mayRewind, runMirrors } from './mirrors/run-mirrors.js';
-import { partitionCountOf } from './partition-counts.js';
-import { Reached } from './reached.js';
-import { CONVERSION_SEEDS, ROOM_SEEDS, runCluster, swarmOf, type RunOptions, type RunResult } from './run.js';
-import type { Fault } from './swarm.js';
-import { runZones } from './zones/run-zones.js';
+import { Prng } from '../prng.ts';
+import { marksOf } from './coverage.ts';
+import { featuresOf, type Features } from './features/features.ts';
+import { Meetings } from './features/meetings.ts';
+import { mayRewind, runMirrors } from './mirrors/run-mirrors.ts';
+import { partitionCountOf } from './partition-counts.ts';
+import { Reached } from './reached.ts';
+import { CONVERSION_SEEDS, ROOM_SEEDS, runCluster, swarmOf, type RunOptions, type RunResult } from './run.ts';
+import type { Fault } from './swarm.ts';
+import { runZones } from './zones/run-zones.ts';
 
 /** This many seeds reach most coverage marks. */
 const LONG_ENOUGH = 100;

@@ -1,13 +1,13 @@
-import { checkAccess } from '../checkers/access.js';
-import { checkDurability, type FinalValue } from '../checkers/durability.js';
-import { expiriesOf, type ReachedAt } from '../checkers/expiries.js';
-import { checkLinearizable } from '../checkers/linearizability.js';
-import { looksOf } from '../checkers/scan.js';
-import { checkSchemas } from '../checkers/schemas.js';
-import { checkSerializable } from '../checkers/serializability.js';
-import { checkStaleReads, provenBy } from '../checkers/stale-reads.js';
-import { checkWatches } from '../checkers/watches.js';
-import type { ClientHistory } from './client-history.js';
+import { checkAccess } from '../checkers/access.ts';
+import { checkDurability, type FinalValue } from '../checkers/durability.ts';
+import { expiriesOf, type ReachedAt } from '../checkers/expiries.ts';
+import { checkLinearizable } from '../checkers/linearizability.ts';
+import { looksOf } from '../checkers/scan.ts';
+import { checkSchemas } from '../checkers/schemas.ts';
+import { checkSerializable } from '../checkers/serializability.ts';
+import { checkStaleReads, provenBy } from '../checkers/stale-reads.ts';
+import { checkWatches } from '../checkers/watches.ts';
+import type { ClientHistory } from './client-history.ts';
 
 /** The history violates a guarantee to users. */
 export class HistoryViolation extends Error {

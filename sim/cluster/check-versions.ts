@@ -1,12 +1,12 @@
-import { CairnError } from '../../src/base/errors.js';
-import type { Service } from '../../src/database/service/service.js';
-import { versionsOf, type History } from '../versions-of.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { byKey } from '../checkers/linearizability.js';
-import { shorten, type Operation } from '../checkers/operation.js';
-import type { Running } from './host.js';
-import type { Reached } from './reached.js';
-import { ADMINISTRATOR, type SimCluster } from './sim-cluster.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { Service } from '../../src/database/service/service.ts';
+import { versionsOf, type History } from '../versions-of.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import { byKey } from '../checkers/linearizability.ts';
+import { shorten, type Operation } from '../checkers/operation.ts';
+import type { Running } from './host.ts';
+import type { Reached } from './reached.ts';
+import { ADMINISTRATOR, type SimCluster } from './sim-cluster.ts';
 
 /** So small that most keys have several pages, and that an answer fits in a node's queue. */
 const PAGE = 2;

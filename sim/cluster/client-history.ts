@@ -1,21 +1,21 @@
-import type { AccessCall, AccessChange } from '../checkers/access.js';
-import type { Restored } from '../checkers/backups.js';
-import type { NativeViews } from '../checkers/etcd/native-views.js';
-import type { Call, Operation, Outcome } from '../checkers/operation.js';
-import type { Scan } from '../checkers/scan.js';
-import type { Sighting } from '../checkers/sighting.js';
-import { sightingsOf } from '../checkers/sightings.js';
-import type { SchemaChange } from '../checkers/schemas.js';
-import type { StaleRead } from '../checkers/stale-reads.js';
+import type { AccessCall, AccessChange } from '../checkers/access.ts';
+import type { Restored } from '../checkers/backups.ts';
+import type { NativeViews } from '../checkers/etcd/native-views.ts';
+import type { Call, Operation, Outcome } from '../checkers/operation.ts';
+import type { Scan } from '../checkers/scan.ts';
+import type { Sighting } from '../checkers/sighting.ts';
+import { sightingsOf } from '../checkers/sightings.ts';
+import type { SchemaChange } from '../checkers/schemas.ts';
+import type { StaleRead } from '../checkers/stale-reads.ts';
 import {
   partsOf,
   settle,
   type Transaction,
   type TransactionCall,
   type TransactionOutcome,
-} from '../checkers/transaction.js';
-import type { Watched } from '../checkers/watched.js';
-import type { ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.js';
+} from '../checkers/transaction.ts';
+import type { Watched } from '../checkers/watched.ts';
+import type { ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.ts';
 
 interface Started<Subject> {
   readonly id: number;

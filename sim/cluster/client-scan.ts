@@ -1,13 +1,13 @@
-import { ByteWriter } from '../../src/encoding/codec/items/byte-writer.js';
-import { writeItemLines } from '../../src/encoding/codec/items/item-line.js';
-import type { StoredItem as ServiceItem } from '../../src/encoding/codec/versions.js';
-import type { Scan, ScanOptions } from '../../src/database/reads/scan.js';
-import { lineText, storedText } from '../checkers/operation.js';
-import type { ScanItem } from '../checkers/scan.js';
-import type { ScanOutcome, ScanRange } from './cluster-client.js';
-import type { ClientCalls } from './front-door.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { collectItems, countItems } from '../../src/database/reads/scan-items.js';
+import { ByteWriter } from '../../src/encoding/codec/items/byte-writer.ts';
+import { writeItemLines } from '../../src/encoding/codec/items/item-line.ts';
+import type { StoredItem as ServiceItem } from '../../src/encoding/codec/versions.ts';
+import type { Scan, ScanOptions } from '../../src/database/reads/scan.ts';
+import { lineText, storedText } from '../checkers/operation.ts';
+import type { ScanItem } from '../checkers/scan.ts';
+import type { ScanOutcome, ScanRange } from './cluster-client.ts';
+import type { ClientCalls } from './front-door.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import { collectItems, countItems } from '../../src/database/reads/scan-items.ts';
 
 const MAX_PAGE_BYTES = 1 << 20;
 

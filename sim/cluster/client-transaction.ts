@@ -1,8 +1,8 @@
-import { CairnError } from '../../src/base/errors.js';
-import type { Answer, Txn, TxnOperation } from '../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../src/database/commands/key.js';
-import { putOf, write, type WriteTarget } from '../writing.js';
-import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { Answer, Txn, TxnOperation } from '../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../src/database/commands/key.ts';
+import { putOf, write, type WriteTarget } from '../writing.ts';
+import { keysOf, type TransactionCall, type TransactionOutcome } from '../checkers/transaction.ts';
 
 /** Asks a node for one transaction. If a comparison does not hold, it reads all keys. */
 export async function askTransaction(target: WriteTarget, call: TransactionCall): Promise<TransactionOutcome> {

@@ -1,7 +1,7 @@
-import { cached } from '../../src/base/cached.js';
-import { MIN_STEP_MS } from '../../src/base/clock-steps.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { Host } from './host.js';
+import { cached } from '../../src/base/cached.ts';
+import { MIN_STEP_MS } from '../../src/base/clock-steps.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import type { Host } from './host.ts';
 
 /** Covers how far a healthy revision clock is ahead of the wall clocks. */
 const MARGIN_MS = 5000;

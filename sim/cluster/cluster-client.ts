@@ -1,6 +1,6 @@
-import type { Condition, Outcome } from '../checkers/operation.js';
-import type { ScanItem } from '../checkers/scan.js';
-import type { TransactionCall, TransactionOutcome } from '../checkers/transaction.js';
+import type { Condition, Outcome } from '../checkers/operation.ts';
+import type { ScanItem } from '../checkers/scan.ts';
+import type { TransactionCall, TransactionOutcome } from '../checkers/transaction.ts';
 
 export interface BatchEntry {
   readonly key: string;

@@ -1,13 +1,13 @@
-import type { Prng } from '../prng.js';
-import type { RaftTransport } from '../../src/replication/groups/host/raft-transport.js';
-import type { PeerLimits } from '../../src/replication/peers/limits.js';
-import type { Network } from '../../src/ports/network.js';
-import { PowerLoss } from '../ports/power-loss.js';
-import { uniform } from '../ports/delay.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { SimNetwork } from '../ports/sim-network.js';
-import type { SimMachine } from '../sim-machine.js';
-import type { SwarmLimits } from './swarm.js';
+import type { Prng } from '../prng.ts';
+import type { RaftTransport } from '../../src/replication/groups/host/raft-transport.ts';
+import type { PeerLimits } from '../../src/replication/peers/limits.ts';
+import type { Network } from '../../src/ports/network.ts';
+import { PowerLoss } from '../ports/power-loss.ts';
+import { uniform } from '../ports/delay.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { SimNetwork } from '../ports/sim-network.ts';
+import type { SimMachine } from '../sim-machine.ts';
+import type { SwarmLimits } from './swarm.ts';
 
 const SHORTEST_DELAY_MS = 0.1;
 /**

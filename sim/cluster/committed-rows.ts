@@ -1,7 +1,7 @@
-import { META_GROUP } from '../../src/replication/groups/group-ids.js';
-import { USER_DATA } from '../../src/storage/lsm/row-key.js';
-import { WrittenEntries, type Row } from '../checkers/queries/written-entries.js';
-import type { SimCluster } from './sim-cluster.js';
+import { META_GROUP } from '../../src/replication/groups/group-ids.ts';
+import { USER_DATA } from '../../src/storage/lsm/row-key.ts';
+import { WrittenEntries, type Row } from '../checkers/queries/written-entries.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 /** Records the users' rows of all entries that a cluster applies. Create it before the cluster starts. */
 export class CommittedRows {

@@ -5,17 +5,17 @@
 // key and a hash tag. Its progress is measured in simulated time, against a transaction that runs alone (rule
 // only-rivals-wait).
 
-import { CairnError } from '../../src/base/errors.js';
-import { prefixRange } from '../../src/base/key-ranges.js';
-import type { Txn, TxnOperation } from '../../src/database/commands/command.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { rangeCompareOf } from '../../src/database/commands/range-compare.js';
-import type { Service } from '../../src/database/service/service.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { named, putOperation, write } from '../writing.js';
-import type { SimCluster } from './sim-cluster.js';
-import { keyIn } from './zones/key-in.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { prefixRange } from '../../src/base/key-ranges.ts';
+import type { Txn, TxnOperation } from '../../src/database/commands/command.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { rangeCompareOf } from '../../src/database/commands/range-compare.ts';
+import type { Service } from '../../src/database/service/service.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { named, putOperation, write } from '../writing.ts';
+import type { SimCluster } from './sim-cluster.ts';
+import { keyIn } from './zones/key-in.ts';
 
 const CLIENTS = 18;
 /** The times below count in *turns*. A turn is the time of one transaction that runs alone. */

@@ -1,11 +1,11 @@
 // The situations that a long campaign should reach. A campaign proves nothing about a situation that it has missed.
 
-import { DETOURS, FAILPOINTS } from '../../src/base/failpoints.js';
-import type { Feature, Features } from './features/features.js';
-import { TROUBLES } from './feeds/receivers.js';
-import { MIRROR_FAULTS } from './mirrors/mirror-faults.js';
-import { DISK_FAULTS } from './mirrors/site-faults.js';
-import { SPLIT_FAILPOINTS } from './splits/split-plan.js';
+import { DETOURS, FAILPOINTS } from '../../src/base/failpoints.ts';
+import type { Feature, Features } from './features/features.ts';
+import { TROUBLES } from './feeds/receivers.ts';
+import { MIRROR_FAULTS } from './mirrors/mirror-faults.ts';
+import { DISK_FAULTS } from './mirrors/site-faults.ts';
+import { SPLIT_FAILPOINTS } from './splits/split-plan.ts';
 
 const READS = ['get', 'multi-get', 'range', 'query'];
 

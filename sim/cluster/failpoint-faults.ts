@@ -1,8 +1,8 @@
-import type { Prng } from '../prng.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { restart } from './faults/inflict.js';
-import { DEFAULT_LOG_WRITE_MS, type Host } from './host.js';
-import type { SimCluster } from './sim-cluster.js';
+import type { Prng } from '../prng.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { restart } from './faults/inflict.ts';
+import { DEFAULT_LOG_WRITE_MS, type Host } from './host.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 export interface FaultWorld {
   readonly cluster: SimCluster;

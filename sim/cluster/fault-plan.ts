@@ -1,5 +1,5 @@
-import type { Prng } from '../prng.js';
-import type { Fault, Swarm } from './swarm.js';
+import type { Prng } from '../prng.ts';
+import type { Fault, Swarm } from './swarm.ts';
 
 /** One fault of a run. The plan is a list, so that a failing run shrinks by leaving some out. */
 export interface PlannedFault<Kind extends string = string> {

@@ -1,5 +1,5 @@
-import type { Prng } from '../prng.js';
-import { parseLogFileName } from '../../src/storage/log/file-names.js';
+import type { Prng } from '../prng.ts';
+import { parseLogFileName } from '../../src/storage/log/file-names.ts';
 import {
   alignUp,
   checksumSeed,
@@ -10,8 +10,8 @@ import {
   RECORD_MAGIC,
   recordBodyBytes,
   recordDurableOffset,
-} from '../../src/storage/log/format.js';
-import type { SimDisk } from '../ports/sim-disk.js';
+} from '../../src/storage/log/format.ts';
+import type { SimDisk } from '../ports/sim-disk.ts';
 
 interface Record {
   readonly path: string;

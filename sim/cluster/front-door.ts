@@ -1,14 +1,14 @@
-import { CairnError } from '../../src/base/errors.js';
-import type { StoredVersion } from '../../src/encoding/codec/versions.js';
-import type { Command, Done, TxnOperation } from '../../src/database/commands/command.js';
-import type { Key } from '../../src/database/commands/key.js';
-import type { Service } from '../../src/database/service/service.js';
-import type { ReadOptions, Scan, ScanOptions } from '../../src/database/reads/scan.js';
-import type { Watch, WatchEvent } from '../../src/database/watch/watch.js';
-import type { WatchOptions } from '../../src/database/watch/watches.js';
-import type { AccessCall, Need } from '../checkers/access.js';
-import type { Running } from './host.js';
-import { portGet } from './port-get.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { StoredVersion } from '../../src/encoding/codec/versions.ts';
+import type { Command, Done, TxnOperation } from '../../src/database/commands/command.ts';
+import type { Key } from '../../src/database/commands/key.ts';
+import type { Service } from '../../src/database/service/service.ts';
+import type { ReadOptions, Scan, ScanOptions } from '../../src/database/reads/scan.ts';
+import type { Watch, WatchEvent } from '../../src/database/watch/watch.ts';
+import type { WatchOptions } from '../../src/database/watch/watches.ts';
+import type { AccessCall, Need } from '../checkers/access.ts';
+import type { Running } from './host.ts';
+import { portGet } from './port-get.ts';
 
 /** What a client of the simulator needs of a watch. */
 export type ClientWatch = Pick<Watch, 'state' | 'from' | 'next' | 'close'>;

@@ -1,9 +1,9 @@
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
-import type { NodeOptions } from '../../src/server/node/node-options.js';
-import type { Node } from '../../src/server/node/node.js';
-import { SimMachine } from '../sim-machine.js';
-import type { DamagedTables } from './faults/damaged-tables.js';
-import type { FlippedRecord } from './flipped-record.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.ts';
+import type { NodeOptions } from '../../src/server/node/node-options.ts';
+import type { Node } from '../../src/server/node/node.ts';
+import { SimMachine } from '../sim-machine.ts';
+import type { DamagedTables } from './faults/damaged-tables.ts';
+import type { FlippedRecord } from './flipped-record.ts';
 
 export const DEFAULT_LOG_WRITE_MS = 3;
 export const DATA_DIR = '/data';

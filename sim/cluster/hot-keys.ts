@@ -1,15 +1,15 @@
-import { CairnError } from '../../src/base/errors.js';
-import { prefixRange } from '../../src/base/key-ranges.js';
-import type { Prng } from '../prng.js';
-import type { Txn } from '../../src/database/commands/command.js';
-import { rangeCompareOf } from '../../src/database/commands/range-compare.js';
-import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { deletionOf, write } from '../writing.js';
-import { OperatorCalls } from './operator-calls.js';
-import type { Reached } from './reached.js';
-import type { SimCluster } from './sim-cluster.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { prefixRange } from '../../src/base/key-ranges.ts';
+import type { Prng } from '../prng.ts';
+import type { Txn } from '../../src/database/commands/command.ts';
+import { rangeCompareOf } from '../../src/database/commands/range-compare.ts';
+import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { deletionOf, write } from '../writing.ts';
+import { OperatorCalls } from './operator-calls.ts';
+import type { Reached } from './reached.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 const TIMEOUT_MS = 1_000;
 const LONGEST_PAUSE_MS = 1_500;

@@ -1,12 +1,12 @@
-import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../prng.js';
-import type { Command, Outcome } from '../../src/database/commands/command.js';
-import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
-import { deletionOf, putOf, write } from '../writing.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { OperatorCalls } from './operator-calls.js';
-import type { Reached } from './reached.js';
-import type { SimCluster } from './sim-cluster.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { Prng } from '../prng.ts';
+import type { Command, Outcome } from '../../src/database/commands/command.ts';
+import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.ts';
+import { deletionOf, putOf, write } from '../writing.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { OperatorCalls } from './operator-calls.ts';
+import type { Reached } from './reached.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 const TIMEOUT_MS = 1_000;
 const LONGEST_PAUSE_MS = 300;

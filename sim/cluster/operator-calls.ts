@@ -1,11 +1,11 @@
-import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../prng.js';
-import type { CatalogFence } from '../../src/database/schemas/catalog-fence.js';
-import type { Node } from '../../src/server/node/node.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { arriving } from './sim-client.js';
-import type { SimCluster } from './sim-cluster.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { Prng } from '../prng.ts';
+import type { CatalogFence } from '../../src/database/schemas/catalog-fence.ts';
+import type { Node } from '../../src/server/node/node.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { arriving } from './sim-client.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 const RETRY_MS = 50;
 

@@ -1,8 +1,8 @@
 // One partition takes other paths than many: it has no two-phase commit, and its scans merge nothing. So a campaign
 // runs every kind of cluster with one partition, with a few, and with many.
 
-import { Prng } from '../prng.js';
-import { hasWideTransactions } from './run.js';
+import { Prng } from '../prng.ts';
+import { hasWideTransactions } from './run.ts';
 
 /** The seed offset. With its own generator, the count does not change the other choices of a run. */
 const PARTITION_SEEDS = 2 ** 35;

@@ -1,11 +1,11 @@
-import type { Key } from '../../src/database/commands/key.js';
-import { DiskRead } from '../../src/database/reads/disk-read.js';
-import { ReadConfirmation } from '../../src/database/reads/read-confirmation.js';
-import type { ReadOptions, TriedGet } from '../../src/database/reads/scan.js';
-import type { Service } from '../../src/database/service/service.js';
-import type { StoredVersion } from '../../src/encoding/codec/versions.js';
-import { sleep } from '../../src/ports/backoff.js';
-import type { Running } from './host.js';
+import type { Key } from '../../src/database/commands/key.ts';
+import { DiskRead } from '../../src/database/reads/disk-read.ts';
+import { ReadConfirmation } from '../../src/database/reads/read-confirmation.ts';
+import type { ReadOptions, TriedGet } from '../../src/database/reads/scan.ts';
+import type { Service } from '../../src/database/service/service.ts';
+import type { StoredVersion } from '../../src/encoding/codec/versions.ts';
+import { sleep } from '../../src/ports/backoff.ts';
+import type { Running } from './host.ts';
 
 /** These gets belong to a client that reads slowly, so their port tries them again long after the confirmation. */
 const SLOW_SHARE = 0.05;

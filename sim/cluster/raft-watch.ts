@@ -1,21 +1,21 @@
-import { xxHash32 } from '../../src/base/hash.js';
-import type { GroupHost } from '../../src/replication/groups/group-host.js';
-import type { PreparedSplit } from '../../src/replication/cluster/members/split-state.js';
-import type { Configuration } from '../../src/replication/raft/configuration.js';
-import type { Log } from '../../src/storage/log/log.js';
-import type { Entry, MemberId } from '../../src/replication/raft/entry.js';
-import type { Raft } from '../../src/replication/raft/raft.js';
-import type { Ready } from '../../src/replication/raft/ready.js';
-import { RowReader } from '../../src/replication/groups/rows.js';
-import { USER_DATA } from '../../src/storage/lsm/row-key.js';
-import type { Group } from '../../src/replication/groups/group.js';
-import type { LogEntry } from '../checkers/log-mirror.js';
-import type { ClockCeiling } from '../checkers/clock-ceiling.js';
-import { DiskLog } from '../checkers/disk-log.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { RaftInvariants } from '../checkers/raft-invariants.js';
-import type { Reached } from './reached.js';
-import type { Lineage } from './splits/lineage.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import type { GroupHost } from '../../src/replication/groups/group-host.ts';
+import type { PreparedSplit } from '../../src/replication/cluster/members/split-state.ts';
+import type { Configuration } from '../../src/replication/raft/configuration.ts';
+import type { Log } from '../../src/storage/log/log.ts';
+import type { Entry, MemberId } from '../../src/replication/raft/entry.ts';
+import type { Raft } from '../../src/replication/raft/raft.ts';
+import type { Ready } from '../../src/replication/raft/ready.ts';
+import { RowReader } from '../../src/replication/groups/rows.ts';
+import { USER_DATA } from '../../src/storage/lsm/row-key.ts';
+import type { Group } from '../../src/replication/groups/group.ts';
+import type { LogEntry } from '../checkers/log-mirror.ts';
+import type { ClockCeiling } from '../checkers/clock-ceiling.ts';
+import { DiskLog } from '../checkers/disk-log.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import { RaftInvariants } from '../checkers/raft-invariants.ts';
+import type { Reached } from './reached.ts';
+import type { Lineage } from './splits/lineage.ts';
 
 /**
  * Calls that change a core. `propose` is not one of them: the entry's bytes are written after it,

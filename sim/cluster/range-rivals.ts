@@ -1,13 +1,13 @@
-import { CairnError } from '../../src/base/errors.js';
-import { prefixRange } from '../../src/base/key-ranges.js';
-import type { Txn } from '../../src/database/commands/command.js';
-import { rangeCompareOf } from '../../src/database/commands/range-compare.js';
-import { collectItems } from '../../src/database/reads/scan-items.js';
-import type { Service } from '../../src/database/service/service.js';
-import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { deletionOf, putOperation, write } from '../writing.js';
-import { OperatorCalls, type OperatorOptions } from './operator-calls.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { prefixRange } from '../../src/base/key-ranges.ts';
+import type { Txn } from '../../src/database/commands/command.ts';
+import { rangeCompareOf } from '../../src/database/commands/range-compare.ts';
+import { collectItems } from '../../src/database/reads/scan-items.ts';
+import type { Service } from '../../src/database/service/service.ts';
+import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import { deletionOf, putOperation, write } from '../writing.ts';
+import { OperatorCalls, type OperatorOptions } from './operator-calls.ts';
 
 const RIVALS = 16;
 const SEATS = 3;

@@ -1,11 +1,11 @@
 // The fault `clock-step`: the wall clocks of all nodes are wrong for a moment, and are then corrected. Nodes restart and
 // leaders change during and after the fault. The run checks the rule times-mean-the-wall-clock on every node.
-import { hashKey } from '../../src/database/commands/key.js';
-import { expectNear, TOLERANCE_MS, WallTimes } from '../checkers/wall-times.js';
-import { Prng } from '../prng.js';
-import { put, type PutOptions } from '../writing.js';
-import type { Host } from './host.js';
-import { StagedCluster } from './staged-cluster.js';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { expectNear, TOLERANCE_MS, WallTimes } from '../checkers/wall-times.ts';
+import { Prng } from '../prng.ts';
+import { put, type PutOptions } from '../writing.ts';
+import type { Host } from './host.ts';
+import { StagedCluster } from './staged-cluster.ts';
 
 const HOUR_MS = 3_600_000;
 const PAUSE_MS = 2 * TOLERANCE_MS + 200;

@@ -1,42 +1,42 @@
-import { watchFailpoints } from '../../src/base/failpoints.js';
-import { Prng } from '../prng.js';
-import { MARK } from '../checkers/encrypted-disks.js';
-import { Scheduler } from '../ports/scheduler.js';
-import { AccessChanges, type AccessChangesOptions } from './access-changes.js';
-import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from './armed-failpoints.js';
-import { checkHistory } from './check-history.js';
-import { checkVersions } from './check-versions.js';
-import { ClientHistory } from './client-history.js';
-import type { KeyFault } from './encryption/encrypting.js';
-import { EtcdWorkload } from './etcd/etcd-workload.js';
-import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
-import { DAMAGES, inflict } from './faults.js';
-import { repairLimitMs } from './faults/damage-tables.js';
-import { checkBrokenLink } from './faults/broken-link.js';
-import { FilledDisks, REMOVALS } from './faults/filled-disks.js';
-import { endOutage, outlastsHealing } from './faults/outage.js';
-import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
-import { AttachedFeatures } from './features/attached-features.js';
-import { ClientOracle } from './features/client-oracle.js';
-import { chooses, diceOf, namesOf, NO_FEATURES, type Features } from './features/features.js';
-import { checkTxnQueuesIdle, HotKeys } from './hot-keys.js';
-import { RangeCommits } from './range-commits.js';
-import { KeyReuse } from './key-reuse.js';
-import { Converting, drawConversionKills, withShortHistory, type ConversionKill } from './queries/converting.js';
-import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
-import { Reached } from './reached.js';
-import { ClusterRooms } from './rooms/cluster-rooms.js';
-import { Salvaging } from './salvaging.js';
-import { areLevel, checkSameState } from './same-state.js';
-import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
-import { asSmallCluster } from './small-cluster.js';
-import { checkLogsShrink } from './standing/flushed-logs.js';
-import { checkSharesReleased, scheduleLargeReads } from './standing/memory-shares.js';
-import { checkSeeksReleased } from './standing/seek-reservations.js';
-import { SchemaChanges } from './schema-changes.js';
-import { canSplit, drawSplitPlan, type SplitPlan } from './splits/split-plan.js';
-import { Splitting } from './splits/splitting.js';
-import { StandingChecks } from './standing/standing-checks.js';
+import { watchFailpoints } from '../../src/base/failpoints.ts';
+import { Prng } from '../prng.ts';
+import { MARK } from '../checkers/encrypted-disks.ts';
+import { Scheduler } from '../ports/scheduler.ts';
+import { AccessChanges, type AccessChangesOptions } from './access-changes.ts';
+import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from './armed-failpoints.ts';
+import { checkHistory } from './check-history.ts';
+import { checkVersions } from './check-versions.ts';
+import { ClientHistory } from './client-history.ts';
+import type { KeyFault } from './encryption/encrypting.ts';
+import { EtcdWorkload } from './etcd/etcd-workload.ts';
+import { drawFaultPlan, type PlannedFault } from './fault-plan.ts';
+import { DAMAGES, inflict } from './faults.ts';
+import { repairLimitMs } from './faults/damage-tables.ts';
+import { checkBrokenLink } from './faults/broken-link.ts';
+import { FilledDisks, REMOVALS } from './faults/filled-disks.ts';
+import { endOutage, outlastsHealing } from './faults/outage.ts';
+import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.ts';
+import { AttachedFeatures } from './features/attached-features.ts';
+import { ClientOracle } from './features/client-oracle.ts';
+import { chooses, diceOf, namesOf, NO_FEATURES, type Features } from './features/features.ts';
+import { checkTxnQueuesIdle, HotKeys } from './hot-keys.ts';
+import { RangeCommits } from './range-commits.ts';
+import { KeyReuse } from './key-reuse.ts';
+import { Converting, drawConversionKills, withShortHistory, type ConversionKill } from './queries/converting.ts';
+import { drawQuerySetup, QueryWorkload } from './queries/query-workload.ts';
+import { Reached } from './reached.ts';
+import { ClusterRooms } from './rooms/cluster-rooms.ts';
+import { Salvaging } from './salvaging.ts';
+import { areLevel, checkSameState } from './same-state.ts';
+import { ADMINISTRATOR, SimCluster } from './sim-cluster.ts';
+import { asSmallCluster } from './small-cluster.ts';
+import { checkLogsShrink } from './standing/flushed-logs.ts';
+import { checkSharesReleased, scheduleLargeReads } from './standing/memory-shares.ts';
+import { checkSeeksReleased } from './standing/seek-reservations.ts';
+import { SchemaChanges } from './schema-changes.ts';
+import { canSplit, drawSplitPlan, type SplitPlan } from './splits/split-plan.ts';
+import { Splitting } from './splits/splitting.ts';
+import { StandingChecks } from './standing/standing-checks.ts';
 import {
   drawSwarm,
   MAX_FEW_GROUPS,
@@ -45,9 +45,9 @@ import {
   withTransactions,
   type Fault,
   type Swarm,
-} from './swarm.js';
-import { Watching } from './watching.js';
-import { Workload } from './workload.js';
+} from './swarm.ts';
+import { Watching } from './watching.ts';
+import { Workload } from './workload.ts';
 
 /**
  * Rule recovery-within-5-s: a majority that can talk recovers in this time, whatever happened

@@ -1,26 +1,26 @@
 // Copies all disks in the middle of a run, as a power failure would leave them. After the run, it salvages the copies:
 // all of them, some of them, and again with more damage. It schedules no event, so the run is the same without it.
-import { CairnError } from '../../src/base/errors.js';
-import { PLAIN } from '../../src/base/key-id.js';
-import { ALL_KEYS } from '../../src/base/key-ranges.js';
-import type { MasterKey } from '../../src/encoding/codec/encryption-keys.js';
-import { readFileSync } from '../../src/ports/file-io.js';
-import { Salvage, type SalvageReport } from '../../src/server/salvage/salvage.js';
-import { openDirectory, type StoppedDirectory } from '../../src/server/salvage/stopped-directory.js';
-import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../src/storage/log/format.js';
-import type { PastItem } from '../../src/streams/backup/format/file-reader.js';
-import { PastState } from '../../src/streams/backup/restore/past-state.js';
-import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { storedText, type Operation } from '../checkers/operation.js';
-import { checkSalvaged } from '../checkers/salvage.js';
-import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryTarget } from '../ports/memory-target.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { SimDisk } from '../ports/sim-disk.js';
-import { Prng } from '../prng.js';
-import type { ClientHistory } from './client-history.js';
-import { DATA_DIR, type SimCluster } from './sim-cluster.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { PLAIN } from '../../src/base/key-id.ts';
+import { ALL_KEYS } from '../../src/base/key-ranges.ts';
+import type { MasterKey } from '../../src/encoding/codec/encryption-keys.ts';
+import { readFileSync } from '../../src/ports/file-io.ts';
+import { Salvage, type SalvageReport } from '../../src/server/salvage/salvage.ts';
+import { openDirectory, type StoppedDirectory } from '../../src/server/salvage/stopped-directory.ts';
+import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../src/storage/log/format.ts';
+import type { PastItem } from '../../src/streams/backup/format/file-reader.ts';
+import { PastState } from '../../src/streams/backup/restore/past-state.ts';
+import { planRestore } from '../../src/streams/backup/restore/restore-plan.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import { storedText, type Operation } from '../checkers/operation.ts';
+import { checkSalvaged } from '../checkers/salvage.ts';
+import { INLINE_COMPRESSOR } from '../ports/inline-compressor.ts';
+import { MemoryTarget } from '../ports/memory-target.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import type { SimDisk } from '../ports/sim-disk.ts';
+import { Prng } from '../prng.ts';
+import type { ClientHistory } from './client-history.ts';
+import { DATA_DIR, type SimCluster } from './sim-cluster.ts';
 
 const RULE = 'salvage-reports-every-loss';
 

@@ -1,11 +1,11 @@
-import { xxHash32 } from '../../src/base/hash.js';
-import { partitionOf } from '../../src/base/placement.js';
-import { isAbsentAt } from '../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
-import type { Group } from '../../src/replication/groups/group.js';
-import { MAX_REVISION } from '../../src/replication/groups/revision-clock.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import type { SimCluster } from './sim-cluster.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import { partitionOf } from '../../src/base/placement.ts';
+import { isAbsentAt } from '../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.ts';
+import type { Group } from '../../src/replication/groups/group.ts';
+import { MAX_REVISION } from '../../src/replication/groups/revision-clock.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 /** Whether all nodes are up, and have applied all entries of their leaders. */
 export function areLevel({ hosts, groups }: SimCluster): boolean {

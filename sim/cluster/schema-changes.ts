@@ -1,13 +1,13 @@
-import type { Prng } from '../prng.js';
-import type { PrefixSchema } from '../../src/database/schemas/schema-set.js';
-import type { SchemaChange as StoredChange } from '../../src/database/schemas/schemas.js';
-import type { Node } from '../../src/server/node/node.js';
-import { SCHEMA_PREFIX, type SchemaChange, type SchemaRule } from '../checkers/schemas.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { ClientHistory } from './client-history.js';
-import { OperatorCalls } from './operator-calls.js';
-import type { Reached } from './reached.js';
-import type { SimCluster } from './sim-cluster.js';
+import type { Prng } from '../prng.ts';
+import type { PrefixSchema } from '../../src/database/schemas/schema-set.ts';
+import type { SchemaChange as StoredChange } from '../../src/database/schemas/schemas.ts';
+import type { Node } from '../../src/server/node/node.ts';
+import { SCHEMA_PREFIX, type SchemaChange, type SchemaRule } from '../checkers/schemas.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import type { ClientHistory } from './client-history.ts';
+import { OperatorCalls } from './operator-calls.ts';
+import type { Reached } from './reached.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 const TIMEOUT_MS = 5_000;
 const LONGEST_PAUSE_MS = 600;

@@ -1,4 +1,4 @@
-import type { NodeOptions } from '../../src/server/node/node-options.js';
+import type { NodeOptions } from '../../src/server/node/node-options.ts';
 import {
   restorable,
   type Restorable,
@@ -6,17 +6,17 @@ import {
   changesOf,
   LEASE,
   withoutParts,
-} from '../../src/streams/backup/format/names.js';
-import type { BackupTuning } from '../../src/streams/backup/write/tuning.js';
-import type { Prng } from '../prng.js';
-import { REVISIONS_PER_MS } from '../../src/base/times.js';
-import type { BackupFile } from '../../src/ports/backup-target.js';
-import { InvariantViolation } from '../checkers/invariant-violation.js';
-import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
-import { MemoryTarget, type TargetFault } from '../ports/memory-target.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import type { SimMachine } from '../sim-machine.js';
-import type { Reached } from './reached.js';
+} from '../../src/streams/backup/format/names.ts';
+import type { BackupTuning } from '../../src/streams/backup/write/tuning.ts';
+import type { Prng } from '../prng.ts';
+import { REVISIONS_PER_MS } from '../../src/base/times.ts';
+import type { BackupFile } from '../../src/ports/backup-target.ts';
+import { InvariantViolation } from '../checkers/invariant-violation.ts';
+import { INLINE_COMPRESSOR } from '../ports/inline-compressor.ts';
+import { MemoryTarget, type TargetFault } from '../ports/memory-target.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import type { SimMachine } from '../sim-machine.ts';
+import type { Reached } from './reached.ts';
 
 /** The retention period. Even the shortest allowed period is longer than a run. */
 export const KEEP = '1h';

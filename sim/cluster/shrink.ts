@@ -1,6 +1,6 @@
-import { runSeed } from './campaign.js';
-import { MIRROR_FAULTS_MS } from './mirrors/run-mirrors.js';
-import { FAULTS_MS, type RunResult } from './run.js';
+import { runSeed } from './campaign.ts';
+import { MIRROR_FAULTS_MS } from './mirrors/run-mirrors.ts';
+import { FAULTS_MS, type RunResult } from './run.ts';
 
 export interface Shrunk {
   /** The smallest failing run that was found. */

@@ -1,10 +1,10 @@
-import { CairnError } from '../../src/base/errors.js';
-import { revisionToMs } from '../../src/base/times.js';
-import type { Prng } from '../prng.js';
-import type { Service } from '../../src/database/service/service.js';
-import type { Condition as StoreCondition } from '../../src/database/commands/condition.js';
-import { hashKey, type Key } from '../../src/database/commands/key.js';
-import { SessionSlots, type NamedWrite } from '../../src/client/session-slots.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { revisionToMs } from '../../src/base/times.ts';
+import type { Prng } from '../prng.ts';
+import type { Service } from '../../src/database/service/service.ts';
+import type { Condition as StoreCondition } from '../../src/database/commands/condition.ts';
+import { hashKey, type Key } from '../../src/database/commands/key.ts';
+import { SessionSlots, type NamedWrite } from '../../src/client/session-slots.ts';
 import {
   batch,
   keyed,
@@ -17,16 +17,16 @@ import {
   written,
   type WriteTarget,
   type Written,
-} from '../writing.js';
-import type { Condition, Outcome } from '../checkers/operation.js';
-import type { TransactionCall, TransactionOutcome } from '../checkers/transaction.js';
-import type { Scheduler } from '../ports/scheduler.js';
-import { scanPages } from './client-scan.js';
-import { askTransaction, partitionsOf } from './client-transaction.js';
-import type { BatchEntry, ClusterClient, ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.js';
-import type { ClientCalls } from './front-door.js';
-import { Host, type Running } from './host.js';
-import type { Reached } from './reached.js';
+} from '../writing.ts';
+import type { Condition, Outcome } from '../checkers/operation.ts';
+import type { TransactionCall, TransactionOutcome } from '../checkers/transaction.ts';
+import type { Scheduler } from '../ports/scheduler.ts';
+import { scanPages } from './client-scan.ts';
+import { askTransaction, partitionsOf } from './client-transaction.ts';
+import type { BatchEntry, ClusterClient, ScanOutcome, ScanRange, StaleOutcome } from './cluster-client.ts';
+import type { ClientCalls } from './front-door.ts';
+import { Host, type Running } from './host.ts';
+import type { Reached } from './reached.ts';
 
 const TIMEOUT_MS = 4_000;
 const EXPORT_SHARE = 0.8;

@@ -1,4 +1,4 @@
-import type { Fault, Swarm } from './swarm.js';
+import type { Fault, Swarm } from './swarm.ts';
 
 /** Every twelfth seed has a cluster of one or two nodes. */
 const SMALL_EVERY = 12;

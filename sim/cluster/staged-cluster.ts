@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../prng.js';
-import type { GroupHost } from '../../src/replication/groups/group-host.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { put } from '../writing.js';
-import { desiredPlacementsOf } from '../../src/replication/cluster/members/desired-placement.js';
-import type { Group } from '../../src/replication/groups/group.js';
-import { Scheduler } from '../ports/scheduler.js';
-import type { Host } from './host.js';
-import { Reached } from './reached.js';
-import { SimCluster, type QuerySetup } from './sim-cluster.js';
-import { drawSwarm, type Swarm } from './swarm.js';
-import type { ZoneLayout } from './zones/zone-layout.js';
+import { Prng } from '../prng.ts';
+import type { GroupHost } from '../../src/replication/groups/group-host.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { put } from '../writing.ts';
+import { desiredPlacementsOf } from '../../src/replication/cluster/members/desired-placement.ts';
+import type { Group } from '../../src/replication/groups/group.ts';
+import { Scheduler } from '../ports/scheduler.ts';
+import type { Host } from './host.ts';
+import { Reached } from './reached.ts';
+import { SimCluster, type QuerySetup } from './sim-cluster.ts';
+import { drawSwarm, type Swarm } from './swarm.ts';
+import type { ZoneLayout } from './zones/zone-layout.ts';
 
 const LIMIT_MS = 120_000;
 

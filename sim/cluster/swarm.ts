@@ -1,4 +1,4 @@
-import type { Prng } from '../prng.js';
+import type { Prng } from '../prng.ts';
 
 /** Everything that may go wrong. */
 export const FAULTS = [

@@ -1,18 +1,18 @@
-import type { Prng } from '../prng.js';
-import type { FinalValue } from '../checkers/durability.js';
-import type { Call, Condition, Outcome } from '../checkers/operation.js';
-import { compareKeys } from '../checkers/scan.js';
+import type { Prng } from '../prng.ts';
+import type { FinalValue } from '../checkers/durability.ts';
+import type { Call, Condition, Outcome } from '../checkers/operation.ts';
+import { compareKeys } from '../checkers/scan.ts';
 import {
   keysChanged,
   revisionsTold,
   type TransactionCall,
   type TransactionOutcome,
   type TransactionWrite,
-} from '../checkers/transaction.js';
-import type { ClientHistory } from './client-history.js';
-import type { ClusterClient, ScanRange } from './cluster-client.js';
-import type { Reached } from './reached.js';
-import type { CallKind, WorkloadShape } from './swarm.js';
+} from '../checkers/transaction.ts';
+import type { ClientHistory } from './client-history.ts';
+import type { ClusterClient, ScanRange } from './cluster-client.ts';
+import type { Reached } from './reached.ts';
+import type { CallKind, WorkloadShape } from './swarm.ts';
 
 type Bounds = readonly [startKey: string, endKey: string | null];
 

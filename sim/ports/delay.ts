@@ -1,4 +1,4 @@
-import type { Prng } from '../prng.js';
+import type { Prng } from '../prng.ts';
 
 /** How long something takes, in milliseconds. */
 export type Delay =

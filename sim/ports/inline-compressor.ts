@@ -1,6 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { CorruptionError } from '../../src/base/errors.js';
-import type { Compressor } from '../../src/ports/backup-target.js';
+import { CorruptionError } from '../../src/base/errors.ts';
+import type { Compressor } from '../../src/ports/backup-target.ts';
 
 /** Without threads, whose time no seed decides. */
 export const INLINE_COMPRESSOR: Compressor = {

@@ -1,8 +1,8 @@
-import { CairnError } from '../../src/base/errors.js';
-import { checkFileName, checkPrefix } from '../../src/platform/backup/file-name.js';
-import { sleep } from '../../src/ports/backoff.js';
-import type { BackupFile, BackupTarget } from '../../src/ports/backup-target.js';
-import type { Clock } from '../../src/ports/clock.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { checkFileName, checkPrefix } from '../../src/platform/backup/file-name.ts';
+import { sleep } from '../../src/ports/backoff.ts';
+import type { BackupFile, BackupTarget } from '../../src/ports/backup-target.ts';
+import type { Clock } from '../../src/ports/clock.ts';
 
 export type TargetCall = 'list' | 'read' | 'write' | 'create' | 'remove';
 

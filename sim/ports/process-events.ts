@@ -1,5 +1,5 @@
-import type { Prng } from '../prng.js';
-import type { EventSource, ScheduledEvent, Scheduler } from './scheduler.js';
+import type { Prng } from '../prng.ts';
+import type { EventSource, ScheduledEvent, Scheduler } from './scheduler.ts';
 
 /**
  * The events of one process. While it is paused (SIGSTOP), events that come due are held back. When

@@ -1,6 +1,6 @@
-import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../prng.js';
-import { TraceHash } from './trace-hash.js';
+import { assert } from '../../src/base/assert.ts';
+import type { Prng } from '../prng.ts';
+import { TraceHash } from './trace-hash.ts';
 
 /** For calls to a machine that was switched off: the promise never settles. */
 export function never<T>(): Promise<T> {

@@ -1,8 +1,8 @@
-import type { BlockReaderThread } from '../../src/ports/block-reader-thread.js';
-import type { Clock } from '../../src/ports/clock.js';
-import type { SyncDisk } from '../../src/ports/disk.js';
-import { ReadLoop, type ReadLoopJob } from '../../src/storage/engine/block-reader/read-loop.js';
-import { SharedSlots, WORD_ASLEEP } from '../../src/storage/engine/block-reader/shared-slots.js';
+import type { BlockReaderThread } from '../../src/ports/block-reader-thread.ts';
+import type { Clock } from '../../src/ports/clock.ts';
+import type { SyncDisk } from '../../src/ports/disk.ts';
+import { ReadLoop, type ReadLoopJob } from '../../src/storage/engine/block-reader/read-loop.ts';
+import { SharedSlots, WORD_ASLEEP } from '../../src/storage/engine/block-reader/shared-slots.ts';
 
 const READ_MS = 0.02;
 

@@ -1,6 +1,6 @@
-import { assert } from '../../src/base/assert.js';
-import type { Clock, Timer } from '../../src/ports/clock.js';
-import type { EventSource } from './scheduler.js';
+import { assert } from '../../src/base/assert.ts';
+import type { Clock, Timer } from '../../src/ports/clock.ts';
+import type { EventSource } from './scheduler.ts';
 
 export interface SimClockOptions {
   /** What the wall clock shows when the world begins. */

@@ -1,9 +1,9 @@
-import { assert } from '../../src/base/assert.js';
-import { bufferPool, type PooledBuffer } from '../../src/base/pooled-buffer.js';
-import type { Prng } from '../prng.js';
-import { NetworkError, type Connection } from '../../src/ports/network.js';
-import type { Scheduler } from './scheduler.js';
-import type { Segment, SimPipe } from './sim-pipe.js';
+import { assert } from '../../src/base/assert.ts';
+import { bufferPool, type PooledBuffer } from '../../src/base/pooled-buffer.ts';
+import type { Prng } from '../prng.ts';
+import { NetworkError, type Connection } from '../../src/ports/network.ts';
+import type { Scheduler } from './scheduler.ts';
+import type { Segment, SimPipe } from './sim-pipe.ts';
 
 /** What a connection needs of the world around it. */
 export interface ConnectionWorld {

@@ -1,4 +1,4 @@
-import type { Prng } from '../prng.js';
+import type { Prng } from '../prng.ts';
 import {
   DiskError,
   type Disk,
@@ -7,11 +7,11 @@ import {
   type OpenMode,
   type SyncDisk,
   type SyncFile,
-} from '../../src/ports/disk.js';
-import { PowerLoss } from './power-loss.js';
-import type { EventSource } from './scheduler.js';
-import type { SimFile } from './sim-file.js';
-import { SimTree } from './sim-tree.js';
+} from '../../src/ports/disk.ts';
+import { PowerLoss } from './power-loss.ts';
+import type { EventSource } from './scheduler.ts';
+import type { SimFile } from './sim-file.ts';
+import { SimTree } from './sim-tree.ts';
 
 export type DiskOperation =
   | 'open'

@@ -1,9 +1,9 @@
-import { assert } from '../../src/base/assert.js';
-import { CairnError } from '../../src/base/errors.js';
-import type { Prng } from '../prng.js';
-import type { Executor, JobMap, JobPriority } from '../../src/ports/executor.js';
-import { PowerLoss } from './power-loss.js';
-import { never, type EventSource } from './scheduler.js';
+import { assert } from '../../src/base/assert.ts';
+import { CairnError } from '../../src/base/errors.ts';
+import type { Prng } from '../prng.ts';
+import type { Executor, JobMap, JobPriority } from '../../src/ports/executor.ts';
+import { PowerLoss } from './power-loss.ts';
+import { never, type EventSource } from './scheduler.ts';
 
 /** What a worker runs for each job. */
 export type JobFunctions<Jobs extends JobMap> = {

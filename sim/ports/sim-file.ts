@@ -1,5 +1,5 @@
-import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../prng.js';
+import { assert } from '../../src/base/assert.ts';
+import type { Prng } from '../prng.ts';
 
 /** What a disk writes as one unit, if all goes well. */
 export const SECTOR_BYTES = 512;

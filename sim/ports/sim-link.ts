@@ -1,5 +1,5 @@
-import type { Prng } from '../prng.js';
-import { drawDelayMs, type Delay } from './delay.js';
+import type { Prng } from '../prng.ts';
+import { drawDelayMs, type Delay } from './delay.ts';
 
 /** How one direction between two hosts treats what it carries. */
 export interface LinkProfile {

@@ -1,12 +1,12 @@
-import { crc32c } from '../../src/encoding/codec/crc32c.js';
-import { ControlArea, WORD_STOP } from '../../src/storage/log/shared-area.js';
-import { WriteLoop } from '../../src/storage/log/write-loop.js';
-import type { Clock } from '../../src/ports/clock.js';
-import type { SyncDisk } from '../../src/ports/disk.js';
-import type { LogWriter, LogWriterJob } from '../../src/ports/log-writer.js';
-import type { Random } from '../../src/ports/random.js';
-import { PowerLoss } from './power-loss.js';
-import { SimRandom } from './sim-random.js';
+import { crc32c } from '../../src/encoding/codec/crc32c.ts';
+import { ControlArea, WORD_STOP } from '../../src/storage/log/shared-area.ts';
+import { WriteLoop } from '../../src/storage/log/write-loop.ts';
+import type { Clock } from '../../src/ports/clock.ts';
+import type { SyncDisk } from '../../src/ports/disk.ts';
+import type { LogWriter, LogWriterJob } from '../../src/ports/log-writer.ts';
+import type { Random } from '../../src/ports/random.ts';
+import { PowerLoss } from './power-loss.ts';
+import { SimRandom } from './sim-random.ts';
 
 export interface SimLogWriterOptions {
   readonly disk: SyncDisk;

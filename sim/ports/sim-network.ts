@@ -1,12 +1,12 @@
-import { xxHash32 } from '../../src/base/hash.js';
-import type { Prng } from '../prng.js';
-import { NetworkError, type Connection, type Listener, type Network } from '../../src/ports/network.js';
-import { uniform } from './delay.js';
-import { never, type Scheduler } from './scheduler.js';
-import { SimConnection, type ConnectionWorld } from './sim-connection.js';
-import { SimLink, type LinkProfile } from './sim-link.js';
-import { SimPipe, type Segment } from './sim-pipe.js';
-import type { TraceHash } from './trace-hash.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import type { Prng } from '../prng.ts';
+import { NetworkError, type Connection, type Listener, type Network } from '../../src/ports/network.ts';
+import { uniform } from './delay.ts';
+import { never, type Scheduler } from './scheduler.ts';
+import { SimConnection, type ConnectionWorld } from './sim-connection.ts';
+import { SimLink, type LinkProfile } from './sim-link.ts';
+import { SimPipe, type Segment } from './sim-pipe.ts';
+import type { TraceHash } from './trace-hash.ts';
 
 export interface SimNetworkOptions {
   readonly scheduler: Scheduler;

@@ -1,7 +1,7 @@
-import type { Clock } from '../../src/ports/clock.js';
-import type { SyncDisk } from '../../src/ports/disk.js';
-import type { PageMessage, PageThreads } from '../../src/storage/engine/pages/page-protocol.js';
-import { PageReader } from '../../src/storage/engine/pages/page-reader.js';
+import type { Clock } from '../../src/ports/clock.ts';
+import type { SyncDisk } from '../../src/ports/disk.ts';
+import type { PageMessage, PageThreads } from '../../src/storage/engine/pages/page-protocol.ts';
+import { PageReader } from '../../src/storage/engine/pages/page-reader.ts';
 
 const MESSAGE_MS = 0.1;
 

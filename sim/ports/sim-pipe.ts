@@ -1,7 +1,7 @@
-import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../prng.js';
-import type { Scheduler } from './scheduler.js';
-import type { SimLink } from './sim-link.js';
+import { assert } from '../../src/base/assert.ts';
+import type { Prng } from '../prng.ts';
+import type { Scheduler } from './scheduler.ts';
+import type { SimLink } from './sim-link.ts';
 
 /** Bytes, the end of the stream, or the news that the stream is broken. */
 export type Segment = Uint8Array | 'end' | 'reset';

@@ -1,5 +1,5 @@
-import { Prng } from '../prng.js';
-import type { Random } from '../../src/ports/random.js';
+import { Prng } from '../prng.ts';
+import type { Random } from '../../src/ports/random.ts';
 
 /** Repeatable randomness for one node. */
 export class SimRandom extends Prng implements Random {}

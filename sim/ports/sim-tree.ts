@@ -1,6 +1,6 @@
-import type { Prng } from '../prng.js';
-import { DiskError } from '../../src/ports/disk.js';
-import { SimFile, type SectorDamage } from './sim-file.js';
+import type { Prng } from '../prng.ts';
+import { DiskError } from '../../src/ports/disk.ts';
+import { SimFile, type SectorDamage } from './sim-file.ts';
 
 class SimDirectory {
   /** What the running system sees. */

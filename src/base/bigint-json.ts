@@ -2,7 +2,7 @@
 // back would store another id. So an integer becomes a bigint unless a number prints as the same digits. Every number
 // that `JSON.stringify` has written therefore stays a number, and both kinds are written back with their digits.
 
-import { parseJsonText, parseTokens } from './parse-json.js';
+import { parseJsonText, parseTokens } from './parse-json.ts';
 
 /** Numbers hold every shorter integer. V8 skips through a text only if the digits are spelled out, unlike in `\d{16,}`. */
 const LONG_DIGITS = /\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d+/g;

@@ -21,7 +21,7 @@
 //   true time  wall clock      revisions          step (after, revision, wallMs)
 //   10:00      10:00 -> 02:00  10:00              10:00, 10:00, 02:00
 //   10:08      02:08 -> 10:08  10:07:30 -> 10:08  10:07:30, 10:08, 10:08
-import { CairnError } from './errors.js';
+import { CairnError } from './errors.ts';
 import {
   isoTime,
   readTimestampAtMs,
@@ -30,7 +30,7 @@ import {
   REVISIONS_PER_MS_AHEAD,
   revisionToMs,
   type Revision,
-} from './times.js';
+} from './times.ts';
 
 export interface ClockStep {
   /** The last revision that is known to be from before the step. */

@@ -1,10 +1,10 @@
 // The JSON of the routes that describe a cluster. The node, the `cairn` command and the console share these types.
 
-import type { ClockSteps } from './clock-steps.js';
-import type { EncryptionStatus } from './encryption-status.js';
-import type { IntegrityJson } from './integrity-json.js';
-import type { Slowness } from './slowness.js';
-import type { SplitSpace, SplitStatus } from './split-json.js';
+import type { ClockSteps } from './clock-steps.ts';
+import type { EncryptionStatus } from './encryption-status.ts';
+import type { IntegrityJson } from './integrity-json.ts';
+import type { Slowness } from './slowness.ts';
+import type { SplitSpace, SplitStatus } from './split-json.ts';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */
 export interface ClusterStatus {

@@ -1,8 +1,8 @@
 // The JSON of `cairn top`, `cairn slow` and `cairn du`. The node, the command and the console share these types. Bytes
 // that are not UTF-8 have a member that ends in `Base64` instead.
 
-import type { NodeAnswers } from './cluster-json.js';
-import type { PlanJson } from './query-json.js';
+import type { NodeAnswers } from './cluster-json.ts';
+import type { PlanJson } from './query-json.ts';
 
 export const MAX_LOAD_SECONDS = 60;
 export const MAX_LOAD_ENTRIES = 100;

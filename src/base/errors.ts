@@ -1,4 +1,4 @@
-import type { IndexDefinitionJson } from './query-json.js';
+import type { IndexDefinitionJson } from './query-json.ts';
 
 /**
  * All error codes. HTTP problems, binary error frames and the client's typed errors share them;

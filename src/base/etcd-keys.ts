@@ -1,9 +1,9 @@
 // Where the etcd keyspace lies among the user keys. All its keys have the placement key `etcd`, so they share one
 // partition, and one Raft group orders their changes.
 
-import { compareBytes, startsWith } from './bytes.js';
-import { contains, prefixRange, type KeyRange } from './key-ranges.js';
-import { partitionOfRange } from './placement.js';
+import { compareBytes, startsWith } from './bytes.ts';
+import { contains, prefixRange, type KeyRange } from './key-ranges.ts';
+import { partitionOfRange } from './placement.ts';
 
 /** The etcd key K is the user key `{etcd}K`. */
 export const ETCD_KEYS: KeyRange = prefixRange('{etcd}');

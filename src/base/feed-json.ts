@@ -1,8 +1,8 @@
 // The JSON of the calls for feeds. The node, the command line and the console share these types.
 // docs/guides/feeds.md says what they mean.
 
-import type { SseSettings } from './s3-encryption.js';
-import type { Filter } from './query-json.js';
+import type { SseSettings } from './s3-encryption.ts';
+import type { Filter } from './query-json.ts';
 
 export const FEED_STATES = ['running', 'retrying', 'paused', 'lost'] as const;
 export type FeedState = (typeof FEED_STATES)[number];

@@ -5,7 +5,7 @@
 // dropped. So a name with more than 1 / `keptNames` of any measure always stays, however late it appears. Its counts
 // lack at most that share of the total.
 
-import { nameKey } from './chosen-names.js';
+import { nameKey } from './chosen-names.ts';
 
 export interface HeavyHitter {
   readonly name: string;

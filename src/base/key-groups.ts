@@ -1,4 +1,4 @@
-import { compareBytes, copyBytes } from './bytes.js';
+import { compareBytes, copyBytes } from './bytes.ts';
 
 /**
  * Groups keys by their first `delimiter` behind `from` bytes, as folders do with files: with `/`

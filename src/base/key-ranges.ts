@@ -1,4 +1,4 @@
-import { compareBytes, copyBytes } from './bytes.js';
+import { compareBytes, copyBytes } from './bytes.ts';
 
 /** The keys in [startKey, endKey) by bytes. Without `endKey` it goes to the end. */
 export interface KeyRange {

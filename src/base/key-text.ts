@@ -1,7 +1,7 @@
 // How errors name keys and ranges.
 
-import { compareBytes } from './bytes.js';
-import { successorOfPrefix, type KeyRange } from './key-ranges.js';
+import { compareBytes } from './bytes.ts';
+import { successorOfPrefix, type KeyRange } from './key-ranges.ts';
 
 export function rangeText({ startKey: start, endKey: end }: KeyRange): string {
   if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${keyInQuotes(start)} on`;

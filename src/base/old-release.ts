@@ -1,7 +1,7 @@
 // The client, the command and mirrors need a node of release 0.9.0 or later, because an older node ignores the fields
 // that it does not know. The release decides and not the protocol version, which 0.8.0 shares with 0.9.0.
 
-import { CairnError } from './errors.js';
+import { CairnError } from './errors.ts';
 
 export const OLDEST_RELEASE = '0.9.0';
 const OLDER_RELEASE = /^0\.[1-8]\./;

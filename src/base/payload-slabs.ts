@@ -1,4 +1,4 @@
-import { allocateUnfilled } from './allocate-unfilled.js';
+import { allocateUnfilled } from './allocate-unfilled.ts';
 
 /**
  * Memory for the payloads of entries. Small payloads share slabs, so they cost no allocation of

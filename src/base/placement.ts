@@ -1,5 +1,5 @@
-import { compareBytes, copyBytes } from './bytes.js';
-import { xxHash32 } from './hash.js';
+import { compareBytes, copyBytes } from './bytes.ts';
+import { xxHash32 } from './hash.ts';
 
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;

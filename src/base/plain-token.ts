@@ -1,4 +1,4 @@
-import { hostName, isLoopback } from './host-name.js';
+import { hostName, isLoopback } from './host-name.ts';
 
 /** Why a mirror must not send its token to this host without TLS, or null if the token stays on this machine. */
 export function plainTokenProblem(host: string): string | null {

@@ -1,7 +1,7 @@
 // The messages between a node and the process of one of its plugins. Both are always of the same
 // build, so these messages have no version.
 
-import type { TriggerJson } from './plugin-json.js';
+import type { TriggerJson } from './plugin-json.ts';
 
 /** The clients of plugins send this name in their hello, by which the node tells their requests from those of users. */
 export const PLUGIN_CLIENT_NAME = 'cairn-plugin-runtime';

@@ -6,8 +6,8 @@
 // that it has written, and keeps no view after `release` (rule reused-buffers-stay-private). A buffer that is never
 // released is ordinary garbage.
 
-import { allocateUnfilled } from './allocate-unfilled.js';
-import { copyShared } from './shared-copy.js';
+import { allocateUnfilled } from './allocate-unfilled.ts';
+import { copyShared } from './shared-copy.ts';
 
 const MIN_SIZE_BITS = 9;
 /** Larger buffers are rare, and are not kept. */

@@ -1,4 +1,4 @@
-import type { Revision } from './times.js';
+import type { Revision } from './times.ts';
 
 /** The answer of `POST /api/v1/mirror/promote`. */
 export interface PromotionJson {

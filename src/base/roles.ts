@@ -1,5 +1,5 @@
-import { compareBytes } from './bytes.js';
-import { invalidRequest } from './errors.js';
+import { compareBytes } from './bytes.ts';
+import { invalidRequest } from './errors.ts';
 
 /** `read` includes watching. */
 export const KEY_RIGHTS = ['read', 'write'] as const;

@@ -1,5 +1,5 @@
-import { assert } from './assert.js';
-import { LinkedList, type ListEntry } from './linked-list.js';
+import { assert } from './assert.ts';
+import { LinkedList, type ListEntry } from './linked-list.ts';
 
 /** Identifies a request that had to wait. Null stands for a request that got its permit at once. */
 export type PermitRequest = ListEntry<() => void> | null;

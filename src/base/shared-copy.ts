@@ -1,6 +1,6 @@
 // The global `Buffer` is a getter, which each copy would call.
 import { Buffer } from 'node:buffer';
-import { copyInto } from './bytes.js';
+import { copyInto } from './bytes.ts';
 
 /** From this length on, the native call is faster. */
 export const NATIVE_COPY_BYTES = 384;

@@ -1,4 +1,4 @@
-import { CairnError } from './errors.js';
+import { CairnError } from './errors.ts';
 
 /** The limit of each list. It bounds how long a transaction blocks the event loop. */
 const MAX_TXN_OPERATIONS = 1_000;

@@ -1,4 +1,4 @@
-import { CairnError } from './errors.js';
+import { CairnError } from './errors.ts';
 
 /**
  * The versions of a cluster, in order. A release runs every version from LOWEST_VERSION to its own

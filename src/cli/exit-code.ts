@@ -1,7 +1,7 @@
 import { CommanderError } from 'commander';
-import { wallMsAt } from '../base/clock-steps.js';
-import { clusterClockSteps } from './terminal/cluster-times.js';
-import { CairnError, type Violation } from '../base/errors.js';
+import { wallMsAt } from '../base/clock-steps.ts';
+import { clusterClockSteps } from './terminal/cluster-times.ts';
+import { CairnError, type Violation } from '../base/errors.ts';
 import {
   AuthError,
   ClientError,
@@ -14,10 +14,10 @@ import {
   QueryError,
   SchemaError,
   UnavailableError,
-} from '../client/errors.js';
-import { NotTextError } from '../platform/disk/user-text.js';
-import { mayComeBack } from './commands/backup/retrying-target.js';
-import { errorMessage } from '../base/error-message.js';
+} from '../client/errors.ts';
+import { NotTextError } from '../platform/disk/user-text.ts';
+import { mayComeBack } from './commands/backup/retrying-target.ts';
+import { errorMessage } from '../base/error-message.ts';
 
 /** Scripts rely on these codes. `cairn --help` lists all except `lockLost`, which only `cairn lock` uses. */
 export const EXIT_CODES = {

@@ -4,18 +4,18 @@
 
 import { readFileSync } from 'node:fs';
 import { Command, Help, type Option } from 'commander';
-import { NO_STEPS } from '../base/clock-steps.js';
-import { useClockSteps } from './terminal/cluster-times.js';
-import { mayNameOptions } from '../server/config/option-names.js';
-import { AuthError } from '../client/errors.js';
-import { explainDeniedAccess } from '../platform/disk/denied-access.js';
-import { setSignalDefaults } from '../platform/process/signals.js';
-import { checkArguments } from './input/arguments.js';
-import { commandName } from './command-name.js';
-import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.js';
-import { commandInsteadOf, IMPOSSIBLE_SUBCOMMANDS, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
-import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.js';
-import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.js';
+import { NO_STEPS } from '../base/clock-steps.ts';
+import { useClockSteps } from './terminal/cluster-times.ts';
+import { mayNameOptions } from '../server/config/option-names.ts';
+import { AuthError } from '../client/errors.ts';
+import { explainDeniedAccess } from '../platform/disk/denied-access.ts';
+import { setSignalDefaults } from '../platform/process/signals.ts';
+import { checkArguments } from './input/arguments.ts';
+import { commandName } from './command-name.ts';
+import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.ts';
+import { commandInsteadOf, IMPOSSIBLE_SUBCOMMANDS, SUBCOMMAND_INSTEAD } from './foreign-commands.ts';
+import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.ts';
+import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.ts';
 
 const MANIFEST = new URL('../../../package.json', import.meta.url);
 
@@ -31,72 +31,72 @@ const KEY_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'get <key> [keys...]',
     summary: 'print the values of keys; exit code 3 if a key is missing',
-    load: async () => (await import('./commands/data/key-commands.js')).defineGet,
+    load: async () => (await import('./commands/data/key-commands.ts')).defineGet,
   },
   {
     usage: 'put <key> [value]',
     summary: 'store a value: JSON, a file, or standard input',
-    load: async () => (await import('./commands/data/key-commands.js')).definePut,
+    load: async () => (await import('./commands/data/key-commands.ts')).definePut,
   },
   {
     usage: 'patch [key] [patch]',
     summary: 'change parts of a JSON value with a merge patch or a JSON patch',
-    load: async () => (await import('./commands/data/key-commands.js')).definePatch,
+    load: async () => (await import('./commands/data/key-commands.ts')).definePatch,
   },
   {
     usage: 'update [key] [update]',
     summary: 'change parts of a JSON value with operators such as $set and $inc',
-    load: async () => (await import('./commands/data/key-commands.js')).defineUpdate,
+    load: async () => (await import('./commands/data/key-commands.ts')).defineUpdate,
   },
   {
     usage: 'incr <key> [amount]',
     summary: 'add to a counter in one atomic step',
-    load: async () => (await import('./commands/data/incr-command.js')).defineIncrement,
+    load: async () => (await import('./commands/data/incr-command.ts')).defineIncrement,
   },
   {
     usage: 'append <prefix> [value]',
     summary: 'store a value under the next number of a counter',
-    load: async () => (await import('./commands/data/append-command.js')).defineAppend,
+    load: async () => (await import('./commands/data/append-command.ts')).defineAppend,
   },
   {
     usage: 'touch <key>',
     summary: 'set a new time to live for a key, without changing its value',
-    load: async () => (await import('./commands/data/key-commands.js')).defineTouch,
+    load: async () => (await import('./commands/data/key-commands.ts')).defineTouch,
   },
   {
     usage: 'del [key]',
     summary: 'delete a key, or the keys with a prefix or a filter',
-    load: async () => (await import('./commands/data/key-commands.js')).defineDelete,
+    load: async () => (await import('./commands/data/key-commands.ts')).defineDelete,
   },
   {
     usage: 'range [prefix]',
     summary: 'print keys and values in order, as they are at one point in time',
-    load: async () => (await import('./commands/data/range-command.js')).defineRange,
+    load: async () => (await import('./commands/data/range-command.ts')).defineRange,
   },
   {
     usage: 'ls [prefix]',
     summary: 'list keys as a folder lists files, grouped by /',
-    load: async () => (await import('./commands/data/range-command.js')).defineList,
+    load: async () => (await import('./commands/data/range-command.ts')).defineList,
   },
   {
     usage: 'count [prefix] [filter]',
     summary: 'print how many keys there are',
-    load: async () => (await import('./commands/data/count-command.js')).defineCount,
+    load: async () => (await import('./commands/data/count-command.ts')).defineCount,
   },
   {
     usage: 'batch [file]',
     summary: 'put and delete many keys, one JSON object per line',
-    load: async () => (await import('./commands/data/batch-command.js')).defineBatch,
+    load: async () => (await import('./commands/data/batch-command.ts')).defineBatch,
   },
   {
     usage: 'txn [file]',
     summary: 'run a transaction: check conditions on keys, then change several keys atomically',
-    load: async () => (await import('./commands/data/txn-command.js')).defineTxn,
+    load: async () => (await import('./commands/data/txn-command.ts')).defineTxn,
   },
   {
     usage: 'lock <name> <command...>',
     summary: 'run a command under a cluster-wide lock, so that only one runs at a time',
-    load: async () => (await import('./commands/data/lock-command.js')).defineLock,
+    load: async () => (await import('./commands/data/lock-command.ts')).defineLock,
   },
 ];
 
@@ -104,47 +104,47 @@ const QUERY_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'query <prefix> [filter]',
     summary: 'print the JSON values that match a filter',
-    load: async () => (await import('./commands/data/query-command.js')).defineQuery,
+    load: async () => (await import('./commands/data/query-command.ts')).defineQuery,
   },
   {
     usage: 'aggregate <prefix> [filter]',
     summary: 'count, sum and group JSON values',
-    load: async () => (await import('./commands/data/aggregate-command.js')).defineAggregate,
+    load: async () => (await import('./commands/data/aggregate-command.ts')).defineAggregate,
   },
   {
     usage: 'index',
     summary: 'create, list and delete the indexes that make queries faster',
-    load: async () => (await import('./commands/data/index-command.js')).defineIndex,
+    load: async () => (await import('./commands/data/index-command.ts')).defineIndex,
   },
   {
     usage: 'sql [statements]',
     summary: 'run SQL on keys with DuckDB; write Parquet or CSV',
-    load: async () => (await import('./commands/sql/sql-command.js')).defineSql,
+    load: async () => (await import('./commands/sql/sql-command.ts')).defineSql,
   },
   {
     usage: 'schema',
     summary: 'validate the values under a prefix with a JSON Schema; generate TypeScript types',
-    load: async () => (await import('./commands/data/schema-command.js')).defineSchema,
+    load: async () => (await import('./commands/data/schema-command.ts')).defineSchema,
   },
   {
     usage: 'watch [prefix...]',
     summary: 'print the changes of keys as they happen, until Ctrl-C',
-    load: async () => (await import('./commands/data/watch-command.js')).defineWatch,
+    load: async () => (await import('./commands/data/watch-command.ts')).defineWatch,
   },
   {
     usage: 'feed',
     summary: 'have the cluster deliver changes to a webhook, to NATS or to files',
-    load: async () => (await import('./commands/feeds/feed-command.js')).defineFeed,
+    load: async () => (await import('./commands/feeds/feed-command.ts')).defineFeed,
   },
   {
     usage: 'plugin',
     summary: 'show the plugins of a node: state, restarts, routes and triggers',
-    load: async () => (await import('./commands/plugins/plugin-command.js')).definePlugin,
+    load: async () => (await import('./commands/plugins/plugin-command.ts')).definePlugin,
   },
   {
     usage: 'model',
     summary: 'store ONNX models, and run them on stored values',
-    load: async () => (await import('./commands/models/model-command.js')).defineModel,
+    load: async () => (await import('./commands/models/model-command.ts')).defineModel,
   },
 ];
 
@@ -152,37 +152,37 @@ const HISTORY_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'log <key>',
     summary: 'print the versions of a key, newest first',
-    load: async () => (await import('./commands/data/log-command.js')).defineLog,
+    load: async () => (await import('./commands/data/log-command.ts')).defineLog,
   },
   {
     usage: 'diff <key> [from] [to]',
     summary: 'show the difference between two versions of a value',
-    load: async () => (await import('./commands/data/diff-command.js')).defineDiff,
+    load: async () => (await import('./commands/data/diff-command.ts')).defineDiff,
   },
   {
     usage: 'restore [key-or-backup]',
     summary: 'restore a key or a prefix to an earlier time, or restore a backup',
-    load: async () => (await import('./commands/backup/restore-command.js')).defineRestore,
+    load: async () => (await import('./commands/backup/restore-command.ts')).defineRestore,
   },
   {
     usage: 'backup',
     summary: 'start, stop, list and verify backups',
-    load: async () => (await import('./commands/backup/backup-command.js')).defineBackup,
+    load: async () => (await import('./commands/backup/backup-command.ts')).defineBackup,
   },
   {
     usage: 'salvage <target>',
     summary: 'rescue data: write a backup from the data directories of stopped nodes',
-    load: async () => (await import('./commands/backup/salvage-command.js')).defineSalvage,
+    load: async () => (await import('./commands/backup/salvage-command.ts')).defineSalvage,
   },
   {
     usage: 'export [prefix]',
     summary: 'write keys and values to a file, one JSON object per line',
-    load: async () => (await import('./commands/transfer/export-command.js')).defineExport,
+    load: async () => (await import('./commands/transfer/export-command.ts')).defineExport,
   },
   {
     usage: 'import [file]',
     summary: 'import keys from an export, JSON, CSV, etcd, Consul or MongoDB',
-    load: async () => (await import('./commands/transfer/import/import-command.js')).defineImport,
+    load: async () => (await import('./commands/transfer/import/import-command.ts')).defineImport,
   },
 ];
 
@@ -190,62 +190,62 @@ const CLUSTER_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'serve',
     summary: 'run a node',
-    load: async () => (await import('./commands/admin/serve-command.js')).defineServe,
+    load: async () => (await import('./commands/admin/serve-command.ts')).defineServe,
   },
   {
     usage: 'playground [serve-options...]',
     summary: 'run a whole cluster on this machine until Ctrl-C',
-    load: async () => (await import('./commands/dev/playground-command.js')).definePlayground,
+    load: async () => (await import('./commands/dev/playground-command.ts')).definePlayground,
   },
   {
     usage: 'doctor',
     summary: 'check that a node can run here: disk, clock, ports, libraries',
-    load: async () => (await import('./commands/admin/doctor-command.js')).defineDoctor,
+    load: async () => (await import('./commands/admin/doctor-command.ts')).defineDoctor,
   },
   {
     usage: 'cluster',
     summary: 'show the state of a cluster; split its partitions; finish an upgrade',
-    load: async () => (await import('./commands/admin/cluster-command.js')).defineCluster,
+    load: async () => (await import('./commands/admin/cluster-command.ts')).defineCluster,
   },
   {
     usage: 'top',
     summary: 'show which users, clients, calls, prefixes and keys cause the load',
-    load: async () => (await import('./commands/diagnosis/top-command.js')).defineTop,
+    load: async () => (await import('./commands/diagnosis/top-command.ts')).defineTop,
   },
   {
     usage: 'slow',
     summary: 'list the slow requests of all nodes, with their users, keys and plans',
-    load: async () => (await import('./commands/diagnosis/slow-command.js')).defineSlow,
+    load: async () => (await import('./commands/diagnosis/slow-command.ts')).defineSlow,
   },
   {
     usage: 'du [prefix]',
     summary: 'show which prefixes and values are large, and what else fills the disks',
-    load: async () => (await import('./commands/diagnosis/du-command.js')).defineDu,
+    load: async () => (await import('./commands/diagnosis/du-command.ts')).defineDu,
   },
   {
     usage: 'node',
     summary: 'list, verify, drain and remove nodes; set weights and leaders',
-    load: async () => (await import('./commands/admin/node-command.js')).defineNode,
+    load: async () => (await import('./commands/admin/node-command.ts')).defineNode,
   },
   {
     usage: 'etcd',
     summary: "enable etcd's API for Kubernetes and etcdctl, show its state, or import an etcd",
-    load: async () => (await import('./commands/etcd/etcd-command.js')).defineEtcd,
+    load: async () => (await import('./commands/etcd/etcd-command.ts')).defineEtcd,
   },
   {
     usage: 'mirror',
     summary: 'show the replication state of a mirror cluster (an edge or a standby); fail over to a standby',
-    load: async () => (await import('./commands/mirror/mirror-command.js')).defineMirror,
+    load: async () => (await import('./commands/mirror/mirror-command.ts')).defineMirror,
   },
   {
     usage: 'bench',
     summary: 'measure a node under load; writes keys that begin with bench:',
-    load: async () => (await import('./commands/dev/bench-command.js')).defineBench,
+    load: async () => (await import('./commands/dev/bench-command.ts')).defineBench,
   },
   {
     usage: 'sim [options...]',
     summary: 'test Cairn in simulated clusters with faults',
-    load: async () => (await import('./commands/dev/sim-command.js')).defineSim,
+    load: async () => (await import('./commands/dev/sim-command.ts')).defineSim,
   },
 ];
 
@@ -253,48 +253,48 @@ const SETUP_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'init',
     summary: 'create the first administrator of a cluster',
-    load: async () => (await import('./commands/admin/init-command.js')).defineInit,
+    load: async () => (await import('./commands/admin/init-command.ts')).defineInit,
   },
   {
     usage: 'auth',
     summary: "log in, turn authentication on and off, and check a user's rights",
-    load: async () => (await import('./commands/admin/auth-command.js')).defineAuth,
+    load: async () => (await import('./commands/admin/auth-command.ts')).defineAuth,
   },
   {
     usage: 'user',
     summary: 'list, add, change and delete users',
-    load: async () => (await import('./commands/admin/user-command.js')).defineUser,
+    load: async () => (await import('./commands/admin/user-command.ts')).defineUser,
   },
   {
     usage: 'role',
     summary: 'list, set and delete roles, which grant rights to users',
-    load: async () => (await import('./commands/admin/role-command.js')).defineRole,
+    load: async () => (await import('./commands/admin/role-command.ts')).defineRole,
   },
   {
     usage: 'token',
     summary: 'create, list and revoke tokens for programs',
-    load: async () => (await import('./commands/admin/token-command.js')).defineToken,
+    load: async () => (await import('./commands/admin/token-command.ts')).defineToken,
   },
   {
     usage: 'cert',
     summary: 'create keys and certificates for nodes with TLS',
-    load: async () => (await import('./commands/admin/cert-command.js')).defineCert,
+    load: async () => (await import('./commands/admin/cert-command.ts')).defineCert,
   },
   {
     usage: 'key',
     summary: 'create keys for encryption at rest, and show the progress of a key rotation',
-    load: async () => (await import('./commands/admin/key-command.js')).defineKey,
+    load: async () => (await import('./commands/admin/key-command.ts')).defineKey,
   },
   {
     usage: 'context',
     summary: 'save the connection settings of clusters, and switch between them',
-    load: async () => (await import('./commands/admin/context-command.js')).defineContext,
+    load: async () => (await import('./commands/admin/context-command.ts')).defineContext,
   },
   {
     usage: 'completion <shell>',
     summary: 'print a script with which bash, zsh or fish completes commands',
     load: async () => {
-      const { defineCompletion } = await import('./commands/admin/completion-command.js');
+      const { defineCompletion } = await import('./commands/admin/completion-command.ts');
       return (command, terminal) => defineCompletion(command, terminal, buildProgram);
     },
   },
@@ -334,7 +334,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
       // `serve` warns in its log.
       if (command.name() !== 'serve') for (const text of repeatedFlagWarnings(command)) warn(terminal, text);
       await checkVariables(command, terminal);
-      const { takeTarget } = await import('./connect/take-target.js');
+      const { takeTarget } = await import('./connect/take-target.ts');
       await takeTarget(command, terminal);
     })
     .configureOutput({
@@ -400,10 +400,10 @@ function groupWithOwnOptionsFirst<T extends Command | Option>(
 async function checkVariables(command: Command, terminal: Terminal): Promise<void> {
   // Loading the list of options takes time, and most users set none of them.
   if (command.name() === 'serve' || !mayNameOptions(terminal.environment)) return;
-  const { ignoredVariables } = await import('../server/config/load.js');
+  const { ignoredVariables } = await import('../server/config/load.ts');
   const { ignored, hints } = ignoredVariables(terminal.environment);
   if (ignored.length === 0) return;
-  const { refuseMisspeltTarget } = await import('./connect/take-target.js');
+  const { refuseMisspeltTarget } = await import('./connect/take-target.ts');
   refuseMisspeltTarget(command, terminal, ignored);
   warn(terminal, [`unknown variables are ignored: ${ignored.join(', ')}`, ...hints].join('\n  '));
 }

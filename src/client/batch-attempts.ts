@@ -2,10 +2,10 @@
 // unknown outcome, the request is repeated as it was, and nodes answer from their records. After a rejection, as by an
 // overloaded node, only the rejected operations are sent again (rule rejected-operations-are-retried).
 
-import { errorFromWire, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import { ClientError, DeadlineError, asUncertain, clientError } from './errors.js';
-import { wanted } from './fields.js';
-import type { BatchResult } from './results.js';
+import { errorFromWire, type ResponseFields } from '../encoding/codec/client-protocol.ts';
+import { ClientError, DeadlineError, asUncertain, clientError } from './errors.ts';
+import { wanted } from './fields.ts';
+import type { BatchResult } from './results.ts';
 
 export class BatchAttempts<Operation> {
   /** The operations that the next attempt carries. */

@@ -1,25 +1,25 @@
 // A batch has keys of many partitions. The client sends each leader its part, which saves a hop,
 // and puts the results back in order. An atomic batch is one transaction instead.
 
-import { covers } from '../base/key-ranges.js';
-import { nameKey } from '../base/chosen-names.js';
-import { xxHash32 } from '../base/hash.js';
-import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
-import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
-import { BatchAttempts } from './batch-attempts.js';
-import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.js';
-import { BatchError, ClientError, DeadlineError, invalid, withNameOf } from './errors.js';
-import { NO_BYTES, batchFields, checkKeyCount, listOf, type BatchFields } from './fields.js';
-import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
-import type { VersionsOf } from './pending-writes.js';
-import type { Channels } from './connection/pool.js';
-import type { BatchResult, BatchSuccess } from './results.js';
-import type { UnaryRequest } from './unary-call.js';
-import { NO_OPTIONS, type Calls } from './calls.js';
-import { mayHaveUser, readRights } from './rights.js';
-import { stepOptions } from './step-options.js';
-import { sendTxn } from './transactions/txn.js';
-import type { OrderedWrite } from './write-order.js';
+import { covers } from '../base/key-ranges.ts';
+import { nameKey } from '../base/chosen-names.ts';
+import { xxHash32 } from '../base/hash.ts';
+import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.ts';
+import { encodeRequestFrame } from '../encoding/codec/client-protocol.ts';
+import { BatchAttempts } from './batch-attempts.ts';
+import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.ts';
+import { BatchError, ClientError, DeadlineError, invalid, withNameOf } from './errors.ts';
+import { NO_BYTES, batchFields, checkKeyCount, listOf, type BatchFields } from './fields.ts';
+import type { BatchOperation, BatchOptions, CallOptions } from './options.ts';
+import type { VersionsOf } from './pending-writes.ts';
+import type { Channels } from './connection/pool.ts';
+import type { BatchResult, BatchSuccess } from './results.ts';
+import type { UnaryRequest } from './unary-call.ts';
+import { NO_OPTIONS, type Calls } from './calls.ts';
+import { mayHaveUser, readRights } from './rights.ts';
+import { stepOptions } from './step-options.ts';
+import { sendTxn } from './transactions/txn.ts';
+import type { OrderedWrite } from './write-order.ts';
 
 /** How to route and encode one representation of batch operations: message fields, or spans of bytes. */
 interface Form<Operation> {

@@ -1,16 +1,16 @@
 // The calls of the `cairn` command that pass bytes between a file and a connection without making objects of them.
 // They are no part of the published client.
 
-import type { PutSpans } from '../encoding/codec/client-hot-codec.js';
-import { sendBatch, sendPuts } from './batch.js';
-import { CALLS_OF, NO_OPTIONS } from './calls.js';
-import type { BinaryClient } from './client.js';
-import { rangeItem } from './fields.js';
-import type { BatchOperation, CountOptions, RangePageOptions } from './options.js';
-import { queryPage, rangePage } from './pages.js';
-import type { QueryPageOptions } from './query-types.js';
-import { pagesOf } from './range.js';
-import type { BatchResult, Page, RawRangeItem } from './results.js';
+import type { PutSpans } from '../encoding/codec/client-hot-codec.ts';
+import { sendBatch, sendPuts } from './batch.ts';
+import { CALLS_OF, NO_OPTIONS } from './calls.ts';
+import type { BinaryClient } from './client.ts';
+import { rangeItem } from './fields.ts';
+import type { BatchOperation, CountOptions, RangePageOptions } from './options.ts';
+import { queryPage, rangePage } from './pages.ts';
+import type { QueryPageOptions } from './query-types.ts';
+import { pagesOf } from './range.ts';
+import type { BatchResult, Page, RawRangeItem } from './results.ts';
 
 /** Has either lines or items. A node sends items where lines would not fit, as for a large raw value. */
 export interface ExportPage {

@@ -1,17 +1,17 @@
 // Indexes and schemas. A request carries the JSON of the HTTP API, and so does its response.
 
-import type { IndexDefinitionJson, IndexJson } from '../base/query-json.js';
-import { encodeRequestFrame, wire, type RequestFields } from '../encoding/codec/client-protocol.js';
-import { closedError, type Calls } from './calls.js';
-import { checkedCopy, checkMembers, CALL_OPTIONS } from './check-options.js';
-import { ConflictError, DeadlineError } from './errors.js';
-import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.js';
-import { found } from './found.js';
-import { jsonBytes, parseJson } from './json-value.js';
-import type { CallOptions, SchemaOptions } from './options.js';
-import type { SchemaChange, SchemaEntry } from './results.js';
-import { stepOptions } from './step-options.js';
-import type { UnaryRequest } from './unary-call.js';
+import type { IndexDefinitionJson, IndexJson } from '../base/query-json.ts';
+import { encodeRequestFrame, wire, type RequestFields } from '../encoding/codec/client-protocol.ts';
+import { closedError, type Calls } from './calls.ts';
+import { checkedCopy, checkMembers, CALL_OPTIONS } from './check-options.ts';
+import { ConflictError, DeadlineError } from './errors.ts';
+import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.ts';
+import { found } from './found.ts';
+import { jsonBytes, parseJson } from './json-value.ts';
+import type { CallOptions, SchemaOptions } from './options.ts';
+import type { SchemaChange, SchemaEntry } from './results.ts';
+import { stepOptions } from './step-options.ts';
+import type { UnaryRequest } from './unary-call.ts';
 
 const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE, CATALOG_EPOCH } = wire.CatalogAction;
 

@@ -1,8 +1,8 @@
 import { isDate, isUint8Array } from 'node:util/types';
-import { swappedBoundsHint } from '../base/key-ranges.js';
-import { MAX_PROGRESS_SECONDS, MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.js';
-import { invalid } from './errors.js';
-import { found, typeTagOf } from './found.js';
+import { swappedBoundsHint } from '../base/key-ranges.ts';
+import { MAX_PROGRESS_SECONDS, MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.ts';
+import { invalid } from './errors.ts';
+import { found, typeTagOf } from './found.ts';
 import type {
   AppendOptions,
   BatchOptions,
@@ -32,7 +32,7 @@ import type {
   UpdateOptions,
   VersionsOptions,
   WriteOptions,
-} from './options.js';
+} from './options.ts';
 import type {
   AggregateOptions,
   DeleteManyOptions,
@@ -41,7 +41,7 @@ import type {
   QueryOptions,
   QueryPageOptions,
   SelectionOptions,
-} from './query-types.js';
+} from './query-types.ts';
 import type {
   TransactionIncrementOptions,
   TransactionPatchOptions,
@@ -49,8 +49,8 @@ import type {
   TransactionPutRawOptions,
   TransactionRangeOptions,
   TransactionUpdateOptions,
-} from './transactions/transaction.js';
-import type { UpdateManyOptions } from './typed-update.js';
+} from './transactions/transaction.ts';
+import type { UpdateManyOptions } from './typed-update.ts';
 
 /**
  * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of

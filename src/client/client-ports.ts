@@ -1,6 +1,6 @@
-import type { Clock } from '../ports/clock.js';
-import type { Network } from '../ports/network.js';
-import type { Random } from '../ports/random.js';
+import type { Clock } from '../ports/clock.ts';
+import type { Network } from '../ports/network.ts';
+import type { Random } from '../ports/random.ts';
 
 /** The ports of the client. The published types include this file, so it imports no codec. */
 export interface ClientPorts {

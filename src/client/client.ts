@@ -3,18 +3,18 @@
 // it to the leader of the key's partition, and repeats it until its deadline. A repeated write is
 // idempotent: it has a session slot by which a node recognises it.
 
-import type { FilteredWriteResult } from '../base/filtered-write-json.js';
-import type { ExplanationJson, IndexDefinitionJson, IndexJson } from '../base/query-json.js';
-import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import { sendBatch, throwIfFailed } from './batch.js';
-import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
-import * as catalog from './catalog.js';
-import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.js';
-import { readTimeOf } from './clock-steps.js';
-import { LINEARIZABLE_FIELDS, type ConsistencyFields } from './consistency.js';
-import { append, increment } from './counters.js';
-import type { Channels } from './connection/pool.js';
-import { atCaller, HistoryGoneError, withNameOf } from './errors.js';
+import type { FilteredWriteResult } from '../base/filtered-write-json.ts';
+import type { ExplanationJson, IndexDefinitionJson, IndexJson } from '../base/query-json.ts';
+import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.ts';
+import { sendBatch, throwIfFailed } from './batch.ts';
+import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.ts';
+import * as catalog from './catalog.ts';
+import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.ts';
+import { readTimeOf } from './clock-steps.ts';
+import { LINEARIZABLE_FIELDS, type ConsistencyFields } from './consistency.ts';
+import { append, increment } from './counters.ts';
+import type { Channels } from './connection/pool.ts';
+import { atCaller, HistoryGoneError, withNameOf } from './errors.ts';
 import {
   BYTES_TYPE,
   binaryOf,
@@ -35,15 +35,15 @@ import {
   rawEntry,
   wanted,
   wireType,
-} from './fields.js';
-import { found } from './found.js';
-import { iterate, mapItems } from './iteration.js';
-import { jsonBytes, parseJson } from './json-value.js';
-import { pagedVersions, parsedVersion } from './key-versions.js';
-import { keyedResult } from './keyed-result.js';
-import type { LockCalls } from './locks/lock-calls.js';
-import { Locks } from './locks/locks.js';
-import { checkKnowsUpdates } from './node-version.js';
+} from './fields.ts';
+import { found } from './found.ts';
+import { iterate, mapItems } from './iteration.ts';
+import { jsonBytes, parseJson } from './json-value.ts';
+import { pagedVersions, parsedVersion } from './key-versions.ts';
+import { keyedResult } from './keyed-result.ts';
+import type { LockCalls } from './locks/lock-calls.ts';
+import { Locks } from './locks/locks.ts';
+import { checkKnowsUpdates } from './node-version.ts';
 import type {
   AppendOptions,
   BatchOperation,
@@ -72,10 +72,10 @@ import type {
   VersionsOptions,
   WatchOptions,
   WriteOptions,
-} from './options.js';
-import { encodeGet, encodePlainPut } from './hot-frames.js';
-import type { ClientPorts } from './client-ports.js';
-import { deleteMany, patchMany, updateMany } from './filtered-write.js';
+} from './options.ts';
+import { encodeGet, encodePlainPut } from './hot-frames.ts';
+import type { ClientPorts } from './client-ports.ts';
+import { deleteMany, patchMany, updateMany } from './filtered-write.ts';
 import type {
   AggregateOptions,
   AggregateResult,
@@ -86,14 +86,14 @@ import type {
   QueryOptions,
   QueryPageOptions,
   FilteredWatchOptions,
-} from './query-types.js';
-import type { Projected } from './typed-query.js';
-import { queryPage, rangePage } from './pages.js';
-import { checkNodeProjects, wireFieldsOf } from './projected-fields.js';
-import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.js';
-import { versionOfKey } from './pending-writes.js';
-import { deleteRange } from './range-deletion.js';
-import { boundsOf, listEntries, pagesOf, rangeItems, uncheckedRangeItems } from './range.js';
+} from './query-types.ts';
+import type { Projected } from './typed-query.ts';
+import { queryPage, rangePage } from './pages.ts';
+import { checkNodeProjects, wireFieldsOf } from './projected-fields.ts';
+import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.ts';
+import { versionOfKey } from './pending-writes.ts';
+import { deleteRange } from './range-deletion.ts';
+import { boundsOf, listEntries, pagesOf, rangeItems, uncheckedRangeItems } from './range.ts';
 import type {
   Appended,
   BatchSuccess,
@@ -118,22 +118,22 @@ import type {
   TxnResult,
   WatchEvent,
   WithValue,
-} from './results.js';
-import { readRights } from './rights.js';
-import { runTransaction } from './transactions/run-transaction.js';
+} from './results.ts';
+import { readRights } from './rights.ts';
+import { runTransaction } from './transactions/run-transaction.ts';
 import {
   conflictOf,
   type ReadEntries,
   type TransactionCalls,
   type Conflict,
   type TransactionChanges,
-} from './transactions/transaction-attempt.js';
-import { TransactionQueues } from './transactions/transaction-turn.js';
-import type { Transaction } from './transactions/transaction.js';
-import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
-import type { UpdateManyOptions, UpdateOf } from './typed-update.js';
-import type { Patch } from './update-types.js';
-import { parsedEvent, watchOf } from './watch.js';
+} from './transactions/transaction-attempt.ts';
+import { TransactionQueues } from './transactions/transaction-turn.ts';
+import type { Transaction } from './transactions/transaction.ts';
+import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.ts';
+import type { UpdateManyOptions, UpdateOf } from './typed-update.ts';
+import type { Patch } from './update-types.ts';
+import { parsedEvent, watchOf } from './watch.ts';
 
 /**
  * A client of the binary protocol. It pipelines calls over one connection to each node, and reconnects automatically.

@@ -1,9 +1,9 @@
-import { wallMsAt, type ClockSteps } from '../base/clock-steps.js';
-import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import { CALLS_OF, type Calls } from './calls.js';
-import { invalid } from './errors.js';
-import { found } from './found.js';
-import type { CallOptions } from './options.js';
+import { wallMsAt, type ClockSteps } from '../base/clock-steps.ts';
+import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.ts';
+import { CALLS_OF, type Calls } from './calls.ts';
+import { invalid } from './errors.ts';
+import { found } from './found.ts';
+import type { CallOptions } from './options.ts';
 
 /** The steps of the cluster's wall clock, as they were when the client's current connection was opened. */
 export function clockStepsOf(client: object): ClockSteps {

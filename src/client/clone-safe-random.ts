@@ -2,8 +2,8 @@
 // until it reseeds. They would draw the same session id, and a node would take the writes of one machine for retries of
 // another. The ids of a lock's contenders must differ too. The clocks of such machines differ, so each id includes them.
 
-import type { Clock } from '../ports/clock.js';
-import type { Random } from '../ports/random.js';
+import type { Clock } from '../ports/clock.ts';
+import type { Random } from '../ports/random.ts';
 
 export function cloneSafeRandom(random: Random, clock: Pick<Clock, 'wallMs' | 'monotonicMs'>): Random {
   return {

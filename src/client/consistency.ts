@@ -2,8 +2,8 @@
 // read in between would show the old value. So a client with `consistency: 'stale'` remembers the
 // highest revision that its writes were answered with, and each stale read demands it.
 
-import { wire, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { ConsistencyOptions } from './options.js';
+import { wire, type ResponseFields } from '../encoding/codec/client-protocol.ts';
+import type { ConsistencyOptions } from './options.ts';
 
 /** The fields of a read in proto/client.proto. */
 export interface ConsistencyFields {

@@ -1,14 +1,14 @@
-import { errorOrThrow } from '../base/errors.js';
-import { parsePath, type Path } from '../encoding/json/filter/path.js';
-import type { Calls } from './calls.js';
-import { checkMembers, CALL_OPTIONS } from './check-options.js';
-import { invalid, withNameOf } from './errors.js';
-import { binaryOf, BYTES_TYPE, bytesOf, expiryFields } from './fields.js';
-import { found } from './found.js';
-import { jsonBytes } from './json-value.js';
-import type { AppendOptions, IncrementOptions, Key, TxnRequest } from './options.js';
-import type { Appended } from './results.js';
-import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.js';
+import { errorOrThrow } from '../base/errors.ts';
+import { parsePath, type Path } from '../encoding/json/filter/path.ts';
+import type { Calls } from './calls.ts';
+import { checkMembers, CALL_OPTIONS } from './check-options.ts';
+import { invalid, withNameOf } from './errors.ts';
+import { binaryOf, BYTES_TYPE, bytesOf, expiryFields } from './fields.ts';
+import { found } from './found.ts';
+import { jsonBytes } from './json-value.ts';
+import type { AppendOptions, IncrementOptions, Key, TxnRequest } from './options.ts';
+import type { Appended } from './results.ts';
+import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.ts';
 
 export async function increment(calls: Calls, key: Key, options: IncrementOptions): Promise<number> {
   const keyBytes = bytesOf(key, 'key');

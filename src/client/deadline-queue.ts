@@ -1,7 +1,7 @@
 // Every call has a deadline, and hardly any call reaches it. A Node.js timer for each call would add to the cost of
 // every get. Calls with the same time limit expire in the order in which they began, so they share one timer here.
 
-import type { Clock, Timer } from '../ports/clock.js';
+import type { Clock, Timer } from '../ports/clock.ts';
 
 export interface Expiring {
   deadlinePassed(): void;

@@ -1,8 +1,8 @@
 import { inspect, type InspectOptions } from 'node:util';
-import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../base/errors.js';
-import type { FilteredWriteResult } from '../base/filtered-write-json.js';
-import type { IndexDefinitionJson } from '../base/query-json.js';
-import { shareAcrossCopies } from './class-identity.js';
+import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../base/errors.ts';
+import type { FilteredWriteResult } from '../base/filtered-write-json.ts';
+import type { IndexDefinitionJson } from '../base/query-json.ts';
+import { shareAcrossCopies } from './class-identity.ts';
 
 /**
  * What became of a write whose call failed.

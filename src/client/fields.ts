@@ -1,18 +1,18 @@
-import { decodeText } from '../base/decode-text.js';
+import { decodeText } from '../base/decode-text.ts';
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types';
-import { CairnError } from '../base/errors.js';
-import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import { jsonProblem } from '../encoding/codec/json-scan.js';
-import { JsonText } from '../encoding/json/json-text.js';
-import { findUpdateSyntax } from '../encoding/json/update-syntax.js';
-import { OPERATIONS, checkMembers } from './check-options.js';
-import { ClientError, clientError, invalid } from './errors.js';
-import { updateText } from './filter-text.js';
-import { found } from './found.js';
-import { jsonBytes, parseJson } from './json-value.js';
-import { keyedResult } from './keyed-result.js';
-import type { BatchOperation, Instant, Key, PatchOptions, PutOptions, UpdateOptions, WriteOptions } from './options.js';
-import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
+import { CairnError } from '../base/errors.ts';
+import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.ts';
+import { jsonProblem } from '../encoding/codec/json-scan.ts';
+import { JsonText } from '../encoding/json/json-text.ts';
+import { findUpdateSyntax } from '../encoding/json/update-syntax.ts';
+import { OPERATIONS, checkMembers } from './check-options.ts';
+import { ClientError, clientError, invalid } from './errors.ts';
+import { updateText } from './filter-text.ts';
+import { found } from './found.ts';
+import { jsonBytes, parseJson } from './json-value.ts';
+import { keyedResult } from './keyed-result.ts';
+import type { BatchOperation, Instant, Key, PatchOptions, PutOptions, UpdateOptions, WriteOptions } from './options.ts';
+import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.ts';
 
 // Converts the arguments of calls to fields of protocol messages, and the fields of responses to results. A request is
 // encoded when a connection is ready, and again for each retry. Its fields therefore share no memory with the caller.

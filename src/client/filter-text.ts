@@ -3,11 +3,11 @@
 // a program may go on to change or show them. So a condition or an operator that JSON would leave out is a TypeError.
 
 import { isUint8Array } from 'node:util/types';
-import { jsonProblem } from '../encoding/codec/json-scan.js';
-import { invalid } from './errors.js';
-import { found, typeTagOf } from './found.js';
-import { jsonText, ownJson, pointerToken } from './json-value.js';
-import type { UpdateOperators } from './update-types.js';
+import { jsonProblem } from '../encoding/codec/json-scan.ts';
+import { invalid } from './errors.ts';
+import { found, typeTagOf } from './found.ts';
+import { jsonText, ownJson, pointerToken } from './json-value.ts';
+import type { UpdateOperators } from './update-types.ts';
 
 /** A path may begin with `$` too, as `$.tags[0]` does. */
 const OPERATOR = /^\$\w+$/;

@@ -4,20 +4,20 @@
 // client first has the keys of a step selected, which is a read. It then sends exactly these keys for their writes,
 // under one session slot (see FilteredWrite in proto/client.proto).
 
-import type { FilteredWriteResult, FilteredWriteStepJson } from '../base/filtered-write-json.js';
-import { encodeRequestFrame, type RequestFields } from '../encoding/codec/client-protocol.js';
-import { closedError, type Calls } from './calls.js';
-import { CALL_OPTIONS, copyOptions } from './check-options.js';
-import { asPartial, ClientError, FilteredWriteError } from './errors.js';
-import { NO_BYTES, patchFields, updateFields, wanted } from './fields.js';
-import { parseJson } from './json-value.js';
-import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
-import { checkKnowsUpdateMany } from './node-version.js';
-import type { ChangeManyOptions, DeleteManyOptions, PatchManyOptions } from './query-types.js';
-import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
-import { SessionSlots } from './session-slots.js';
-import type { UpdateManyOptions } from './typed-update.js';
-import type { UnaryRequest } from './unary-call.js';
+import type { FilteredWriteResult, FilteredWriteStepJson } from '../base/filtered-write-json.ts';
+import { encodeRequestFrame, type RequestFields } from '../encoding/codec/client-protocol.ts';
+import { closedError, type Calls } from './calls.ts';
+import { CALL_OPTIONS, copyOptions } from './check-options.ts';
+import { asPartial, ClientError, FilteredWriteError } from './errors.ts';
+import { NO_BYTES, patchFields, updateFields, wanted } from './fields.ts';
+import { parseJson } from './json-value.ts';
+import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.ts';
+import { checkKnowsUpdateMany } from './node-version.ts';
+import type { ChangeManyOptions, DeleteManyOptions, PatchManyOptions } from './query-types.ts';
+import { callOptionsOf, givenMembers, selectionMembers } from './query.ts';
+import { SessionSlots } from './session-slots.ts';
+import type { UpdateManyOptions } from './typed-update.ts';
+import type { UnaryRequest } from './unary-call.ts';
 
 type Message = 'patchMany' | 'deleteMany';
 type StepFields = Omit<NonNullable<RequestFields[Message]>, 'json'>;

@@ -1,6 +1,6 @@
 // The frames of the most frequent requests, which avoid the generated encoder.
 
-import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../encoding/codec/client-hot-codec.js';
+import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../encoding/codec/client-hot-codec.ts';
 
 export function encodeGet(id: number, key: Uint8Array): Uint8Array {
   const frame = Buffer.allocUnsafe(requestFrameBytes(id, key.length, 0));

@@ -6,17 +6,17 @@
  * await cairn.put('user:1', { name: 'Ada' });
  * await cairn.close();
  */
-import { firstRemote } from '../base/host-name.js';
-import { NodeClock } from '../platform/node-clock.js';
-import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.js';
-import { NodeRandom } from '../platform/node-random.js';
-import { problemOfCredentials } from '../platform/network/secure-sockets.js';
-import { CALL_OPTIONS, checkMembers } from './check-options.js';
-import { shareAcrossCopies } from './class-identity.js';
-import { BinaryClient } from './client.js';
-import { cloneSafeRandom } from './clone-safe-random.js';
-import { invalid } from './errors.js';
-import type { ClientOptions, TlsFiles } from './options.js';
+import { firstRemote } from '../base/host-name.ts';
+import { NodeClock } from '../platform/node-clock.ts';
+import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.ts';
+import { NodeRandom } from '../platform/node-random.ts';
+import { problemOfCredentials } from '../platform/network/secure-sockets.ts';
+import { CALL_OPTIONS, checkMembers } from './check-options.ts';
+import { shareAcrossCopies } from './class-identity.ts';
+import { BinaryClient } from './client.ts';
+import { cloneSafeRandom } from './clone-safe-random.ts';
+import { invalid } from './errors.ts';
+import type { ClientOptions, TlsFiles } from './options.ts';
 
 export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError if the options are invalid. */
@@ -106,7 +106,7 @@ export type {
   TxnResult,
   WatchEvent,
   WithValue,
-} from './results.js';
+} from './results.ts';
 export type {
   ComputeJson as Compute,
   ExplanationJson as Explanation,
@@ -114,8 +114,8 @@ export type {
   IndexDefinitionJson as IndexDefinition,
   IndexJson as Index,
   PlanJson as Plan,
-} from '../base/query-json.js';
-export type { FilteredWriteResult, KeyFailure } from '../base/filtered-write-json.js';
+} from '../base/query-json.ts';
+export type { FilteredWriteResult, KeyFailure } from '../base/filtered-write-json.ts';
 export type {
   AggregateOptions,
   AggregateResult,
@@ -128,10 +128,10 @@ export type {
   PatchManyOptions,
   QueryOptions,
   QueryPageOptions,
-} from './query-types.js';
-export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
-export type { UpdateManyOptions, UpdateOf } from './typed-update.js';
-export type { Patch, UpdateOperators } from './update-types.js';
+} from './query-types.ts';
+export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.ts';
+export type { UpdateManyOptions, UpdateOf } from './typed-update.ts';
+export type { Patch, UpdateOperators } from './update-types.ts';
 export type {
   Transaction,
   TransactionIncrementOptions,
@@ -140,7 +140,7 @@ export type {
   TransactionPutRawOptions,
   TransactionRangeOptions,
   TransactionUpdateOptions,
-} from './transactions/transaction.js';
+} from './transactions/transaction.ts';
 export type {
   AppendOptions,
   BatchOperation,
@@ -176,7 +176,7 @@ export type {
   VersionsOptions,
   WatchOptions,
   WriteOptions,
-} from './options.js';
+} from './options.ts';
 export {
   AuthError,
   BatchError,
@@ -194,4 +194,4 @@ export {
   SchemaError,
   UnavailableError,
   type Outcome,
-} from './errors.js';
+} from './errors.ts';

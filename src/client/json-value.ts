@@ -1,9 +1,9 @@
 import { isDate, isRegExp } from 'node:util/types';
 import { TextDecoder } from 'node:util';
-import { parseWithBigints, stringifyWithBigints } from '../base/bigint-json.js';
-import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
-import { ClientError } from './errors.js';
-import { found, typeTagOf } from './found.js';
+import { parseWithBigints, stringifyWithBigints } from '../base/bigint-json.ts';
+import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.ts';
+import { ClientError } from './errors.ts';
+import { found, typeTagOf } from './found.ts';
 
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 

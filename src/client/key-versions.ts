@@ -1,8 +1,8 @@
-import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { Calls } from './calls.js';
-import { parsed, rawEntry, wanted } from './fields.js';
-import type { VersionsOptions } from './options.js';
-import type { KeyVersion, RawKeyVersion } from './results.js';
+import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.ts';
+import type { Calls } from './calls.ts';
+import { parsed, rawEntry, wanted } from './fields.ts';
+import type { VersionsOptions } from './options.ts';
+import type { KeyVersion, RawKeyVersion } from './results.ts';
 
 type Page = NonNullable<ResponseFields['versions']>;
 

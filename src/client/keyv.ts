@@ -12,13 +12,13 @@
  * reads it, but never changes it, as it may be another program's. A write leaves a tombstone in the
  * namespace instead, which hides the legacy value from then on.
  */
-import { revisionToMs } from '../base/times.js';
-import { NodeClock } from '../platform/node-clock.js';
-import { AuthError, CairnClient, type CallOptions, type RawEntry } from './index.js';
-import { isUnmarkedEnvelope, withMark, withoutMark } from './keyv-envelope.js';
-import type { ClientOptions } from './options.js';
-import { OutageGuard } from './outage-guard.js';
-import { putTtlOf, putText, entryText } from './stored-text.js';
+import { revisionToMs } from '../base/times.ts';
+import { NodeClock } from '../platform/node-clock.ts';
+import { AuthError, CairnClient, type CallOptions, type RawEntry } from './index.ts';
+import { isUnmarkedEnvelope, withMark, withoutMark } from './keyv-envelope.ts';
+import type { ClientOptions } from './options.ts';
+import { OutageGuard } from './outage-guard.ts';
+import { putTtlOf, putText, entryText } from './stored-text.ts';
 
 const SEPARATOR = ':';
 const LONG_SEPARATOR = '::';

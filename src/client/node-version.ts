@@ -1,5 +1,5 @@
-import type { Channel } from './connection/channel.js';
-import { ClientError } from './errors.js';
+import type { Channel } from './connection/channel.ts';
+import { ClientError } from './errors.ts';
 
 /** The minor version of the protocol that has updates, appends and comparisons with a filter. */
 const UPDATES_MINOR = 18;

@@ -1,5 +1,5 @@
-import type { Filter } from '../base/query-json.js';
-import type { Patch, UpdateOperators } from './update-types.js';
+import type { Filter } from '../base/query-json.ts';
+import type { Patch, UpdateOperators } from './update-types.ts';
 
 /** A key, as text or bytes. Text is stored as UTF-8. */
 export type Key = string | Uint8Array;

@@ -1,6 +1,6 @@
-import { allowManyListeners } from './abort-listeners.js';
-import type { Clock } from '../ports/clock.js';
-import { UnavailableError, type CairnClient, type CallOptions } from './index.js';
+import { allowManyListeners } from './abort-listeners.ts';
+import type { Clock } from '../ports/clock.ts';
+import { UnavailableError, type CairnClient, type CallOptions } from './index.ts';
 
 const CHECK_MS = 250;
 

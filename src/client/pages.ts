@@ -2,18 +2,18 @@
 // therefore continues after the last item at the present time, and needs no history. The cursor travels in a URL, so it
 // is untrusted: it only chooses a position among the keys that the other options select.
 
-import { errorOrThrow } from '../base/errors.js';
-import { clampBound, immediateSuccessor } from '../base/key-ranges.js';
-import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.js';
-import type { Calls } from './calls.js';
-import { checkMembers, CALL_OPTIONS } from './check-options.js';
-import { clientError } from './errors.js';
-import type { WireItem } from './fields.js';
-import type { CountOptions, RangePageOptions } from './options.js';
-import type { QueryPageOptions } from './query-types.js';
-import { ask, givenMembers, queryMembers, readQueryPage } from './query.js';
-import { boundsOf, pagesOf } from './range.js';
-import type { Page, RawRangeItem } from './results.js';
+import { errorOrThrow } from '../base/errors.ts';
+import { clampBound, immediateSuccessor } from '../base/key-ranges.ts';
+import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.ts';
+import type { Calls } from './calls.ts';
+import { checkMembers, CALL_OPTIONS } from './check-options.ts';
+import { clientError } from './errors.ts';
+import type { WireItem } from './fields.ts';
+import type { CountOptions, RangePageOptions } from './options.ts';
+import type { QueryPageOptions } from './query-types.ts';
+import { ask, givenMembers, queryMembers, readQueryPage } from './query.ts';
+import { boundsOf, pagesOf } from './range.ts';
+import type { Page, RawRangeItem } from './results.ts';
 
 const DEFAULT_PAGE_ITEMS = 100;
 

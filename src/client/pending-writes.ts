@@ -7,11 +7,11 @@
 // its keys, and the deletions that have begun together share one pass over the pending writes. A large batch has too many
 // keys for that, so each deletion searches its sorted keys.
 
-import { binarySearch } from '../base/binary-search.js';
-import { compareBytes } from '../base/bytes.js';
-import { xxHash32 } from '../base/hash.js';
-import { contains, enclosingPrefix, type KeyRange } from '../base/key-ranges.js';
-import { LinkedList, type ListEntry } from '../base/linked-list.js';
+import { binarySearch } from '../base/binary-search.ts';
+import { compareBytes } from '../base/bytes.ts';
+import { xxHash32 } from '../base/hash.ts';
+import { contains, enclosingPrefix, type KeyRange } from '../base/key-ranges.ts';
+import { LinkedList, type ListEntry } from '../base/linked-list.ts';
 
 /** A write with more keys counts as a large batch. */
 const MAX_LOOKED_UP_KEYS = 8;

@@ -1,6 +1,6 @@
-import type { Channel } from './connection/channel.js';
-import { requireMinor } from './node-version.js';
-import type { FieldsOptions } from './options.js';
+import type { Channel } from './connection/channel.ts';
+import { requireMinor } from './node-version.ts';
+import type { FieldsOptions } from './options.ts';
 
 /** The minor version of the protocol that has added `fields` to gets, ranges and watches. */
 const FIELDS_MINOR = 18;

@@ -1,8 +1,8 @@
-import type { FilteredWriteResult } from '../base/filtered-write-json.js';
-import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.js';
-import type { CallOptions, ConsistencyOptions, FieldsOptions, PageOptions, Textual, WatchOptions } from './options.js';
-import type { RangeItem } from './results.js';
-import type { Patch } from './update-types.js';
+import type { FilteredWriteResult } from '../base/filtered-write-json.ts';
+import type { ComputeJson, Filter as JsonFilter, GroupByJson, GroupJson, GroupsJson } from '../base/query-json.ts';
+import type { CallOptions, ConsistencyOptions, FieldsOptions, PageOptions, Textual, WatchOptions } from './options.ts';
+import type { RangeItem } from './results.ts';
+import type { Patch } from './update-types.ts';
 
 /**
  * Conditions by path, in the syntax of MongoDB. An operand is encoded as `put` encodes a value, so it may be a bigint,

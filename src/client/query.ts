@@ -1,21 +1,21 @@
 // A page of a query and an aggregate are each one request with one answer. A cursor holds the read
 // timestamp and the position, so any node can answer the next page, and a lost page is asked again.
 
-import { CairnError } from '../base/errors.js';
-import { prefixRange } from '../base/key-ranges.js';
-import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
-import { encodeRequestFrame, wire } from '../encoding/codec/client-protocol.js';
-import { JsonScanner } from '../encoding/codec/json-scan.js';
-import type { Calls } from './calls.js';
-import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
-import { ClientError } from './errors.js';
-import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
-import { keyedResult } from './keyed-result.js';
-import { filterText } from './filter-text.js';
-import { jsonText, parseJson } from './json-value.js';
-import type { CallOptions } from './options.js';
-import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.js';
-import type { RangeItem, RawRangeItem } from './results.js';
+import { CairnError } from '../base/errors.ts';
+import { prefixRange } from '../base/key-ranges.ts';
+import type { ExplanationJson, GroupsJson } from '../base/query-json.ts';
+import { encodeRequestFrame, wire } from '../encoding/codec/client-protocol.ts';
+import { JsonScanner } from '../encoding/codec/json-scan.ts';
+import type { Calls } from './calls.ts';
+import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.ts';
+import { ClientError } from './errors.ts';
+import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.ts';
+import { keyedResult } from './keyed-result.ts';
+import { filterText } from './filter-text.ts';
+import { jsonText, parseJson } from './json-value.ts';
+import type { CallOptions } from './options.ts';
+import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.ts';
+import type { RangeItem, RawRangeItem } from './results.ts';
 
 const SPACE = 0x20;
 

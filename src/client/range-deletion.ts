@@ -1,14 +1,14 @@
-import { compareBytes } from '../base/bytes.js';
-import { immediateSuccessor, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
-import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
-import type { Calls } from './calls.js';
-import { asPartial, ClientError, ConflictError, invalid } from './errors.js';
-import { bytesOf, NO_BYTES, wanted, type WireItem } from './fields.js';
-import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
-import type { KeyVersion } from './pending-writes.js';
-import { pagesOf } from './range.js';
-import { readRights } from './rights.js';
-import { PageLimit } from './stream.js';
+import { compareBytes } from '../base/bytes.ts';
+import { immediateSuccessor, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.ts';
+import { encodeRequestFrame } from '../encoding/codec/client-protocol.ts';
+import type { Calls } from './calls.ts';
+import { asPartial, ClientError, ConflictError, invalid } from './errors.ts';
+import { bytesOf, NO_BYTES, wanted, type WireItem } from './fields.ts';
+import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.ts';
+import type { KeyVersion } from './pending-writes.ts';
+import { pagesOf } from './range.ts';
+import { readRights } from './rights.ts';
+import { PageLimit } from './stream.ts';
 
 /** Deletes one key, as the client's `delete` does. */
 type DeleteKey = (key: Uint8Array, options: WriteOptions) => Promise<{ deleted: boolean }>;

@@ -1,10 +1,10 @@
-import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
-import { immediateSuccessor, withinPrefix, type KeyRange } from '../base/key-ranges.js';
-import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
-import { closedError, type Calls } from './calls.js';
-import { CALL_OPTIONS, checkMembers } from './check-options.js';
-import type { Channel } from './connection/channel.js';
-import type { ConsistencyFields, GivenConsistency } from './consistency.js';
+import { GroupedKeys, type KeyGroups } from '../base/key-groups.ts';
+import { immediateSuccessor, withinPrefix, type KeyRange } from '../base/key-ranges.ts';
+import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.ts';
+import { closedError, type Calls } from './calls.ts';
+import { CALL_OPTIONS, checkMembers } from './check-options.ts';
+import type { Channel } from './connection/channel.ts';
+import type { ConsistencyFields, GivenConsistency } from './consistency.ts';
 import {
   DeadlineError,
   HistoryGoneError,
@@ -12,15 +12,15 @@ import {
   isWorthFailover,
   retryAfterMs,
   atCaller,
-} from './errors.js';
-import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
-import { iterate } from './iteration.js';
-import { keyedResult } from './keyed-result.js';
-import type { CountOptions, ListOptions, RangeOptions } from './options.js';
-import { checkNodeProjects, wireFieldsOf, type WireFields } from './projected-fields.js';
-import type { ListEntry, RawRangeItem } from './results.js';
-import { PageLimit, PageStream, type PagedRequest } from './stream.js';
-import type { CallLimits } from './unary-call.js';
+} from './errors.ts';
+import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.ts';
+import { iterate } from './iteration.ts';
+import { keyedResult } from './keyed-result.ts';
+import type { CountOptions, ListOptions, RangeOptions } from './options.ts';
+import { checkNodeProjects, wireFieldsOf, type WireFields } from './projected-fields.ts';
+import type { ListEntry, RawRangeItem } from './results.ts';
+import { PageLimit, PageStream, type PagedRequest } from './stream.ts';
+import type { CallLimits } from './unary-call.ts';
 
 export interface RangeRequest extends ConsistencyFields, WireFields {
   readonly startKey: Uint8Array;

@@ -1,4 +1,4 @@
-export type { BatchResult, BatchSuccess } from './errors.js';
+export type { BatchResult, BatchSuccess } from './errors.ts';
 
 export interface Entry<T> {
   readonly value: T;

@@ -1,10 +1,10 @@
-import { ALL_KEYS, disjoint } from '../base/key-ranges.js';
-import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
-import { NO_BYTES, wanted } from './fields.js';
-import type { CallOptions } from './options.js';
-import type { Channels } from './connection/pool.js';
-import type { Rights } from './results.js';
-import type { Calls } from './calls.js';
+import { ALL_KEYS, disjoint } from '../base/key-ranges.ts';
+import { encodeRequestFrame } from '../encoding/codec/client-protocol.ts';
+import { NO_BYTES, wanted } from './fields.ts';
+import type { CallOptions } from './options.ts';
+import type { Channels } from './connection/pool.ts';
+import type { Rights } from './results.ts';
+import type { Calls } from './calls.ts';
 
 const ALL_RIGHTS: Rights = { write: [ALL_KEYS], isAdmin: true };
 

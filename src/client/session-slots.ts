@@ -1,5 +1,5 @@
-import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES, type WriteName } from '../encoding/codec/client-hot-codec.js';
-import type { Random } from '../ports/random.js';
+import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES, type WriteName } from '../encoding/codec/client-hot-codec.ts';
+import type { Random } from '../ports/random.ts';
 
 /** A session slot with the sequence number of its current write. Together they are the name of that write. */
 export interface NamedWrite extends WriteName {

@@ -1,5 +1,5 @@
-import type { CallOptions } from './options.js';
-import type { CallLimits } from './unary-call.js';
+import type { CallOptions } from './options.ts';
+import type { CallLimits } from './unary-call.ts';
 
 /** A symbol, so that the check of a call's options does not see it. */
 export const WHOLE_DEADLINE = Symbol('the deadline of the whole call');

@@ -1,7 +1,7 @@
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.js';
-import type { BinaryClient } from './client.js';
-import { ClientError, type PutOptions } from './index.js';
-import type { RawEntry } from './results.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.ts';
+import type { BinaryClient } from './client.ts';
+import { ClientError, type PutOptions } from './index.ts';
+import type { RawEntry } from './results.ts';
 
 // This constant repeats the client's. Importing it would put the codec into the bundle of each adapter.
 const JSON_TYPE = 'application/json';

@@ -1,9 +1,9 @@
-import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
-import type { Clock, Timer } from '../ports/clock.js';
-import { onAbort } from './abort-listeners.js';
-import type { Call, Channel } from './connection/channel.js';
-import { type ClientError, DeadlineError, unavailable, clientError } from './errors.js';
-import type { CallLimits } from './unary-call.js';
+import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.ts';
+import type { Clock, Timer } from '../ports/clock.ts';
+import { onAbort } from './abort-listeners.ts';
+import type { Call, Channel } from './connection/channel.ts';
+import { type ClientError, DeadlineError, unavailable, clientError } from './errors.ts';
+import type { CallLimits } from './unary-call.ts';
 
 /** How long the part of a watch may be delayed by the parts of other watches. */
 const MAX_BACKLOG_MS = 30_000;

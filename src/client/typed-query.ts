@@ -2,9 +2,9 @@
 // let the compiler check paths and operands against the type of the values. A program opts in by annotating its filter
 // or options, because programs with unchecked filters must keep compiling.
 
-import type { FilterCondition, FilterOperand } from '../base/query-json.js';
-import type { Textual } from './options.js';
-import type { Filter, QueryOptions } from './query-types.js';
+import type { FilterCondition, FilterOperand } from '../base/query-json.ts';
+import type { Textual } from './options.ts';
+import type { Filter, QueryOptions } from './query-types.ts';
 
 type Scalar = FilterOperand | bigint | Textual | undefined;
 type ElementOf<Value> = Value extends readonly (infer Element)[] ? Element : Value;

@@ -4,9 +4,9 @@
 // The interfaces declare their variance with `in out`. Without that, the compiler runs out of memory when it derives the
 // variance for a generic function that passes an update on.
 
-import type { ChangeManyOptions } from './query-types.js';
-import type { BoundOf, ElementMatchOf, FilterOf, Member, MembersOf, UncheckedPath, Written } from './typed-query.js';
-import type { UpdateOperators } from './update-types.js';
+import type { ChangeManyOptions } from './query-types.ts';
+import type { BoundOf, ElementMatchOf, FilterOf, Member, MembersOf, UncheckedPath, Written } from './typed-query.ts';
+import type { UpdateOperators } from './update-types.ts';
 
 type ElementIn<Value> = unknown extends Value ? unknown : Value extends readonly (infer Element)[] ? Element : never;
 

@@ -1,8 +1,8 @@
-import type { WriteName } from '../encoding/codec/client-hot-codec.js';
-import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
-import type { Clock } from '../ports/clock.js';
-import type { Call, Channel } from './connection/channel.js';
-import { DeadlineQueue, type Deadline, type Expiring } from './deadline-queue.js';
+import type { WriteName } from '../encoding/codec/client-hot-codec.ts';
+import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Call, Channel } from './connection/channel.ts';
+import { DeadlineQueue, type Deadline, type Expiring } from './deadline-queue.ts';
 import {
   ClientError,
   DeadlineError,
@@ -13,12 +13,12 @@ import {
   isWorthFailover,
   expectedWaitMs,
   retryAfterMs,
-} from './errors.js';
-import type { ClientPorts } from './client-ports.js';
-import type { VersionsOf } from './pending-writes.js';
-import type { Channels } from './connection/pool.js';
-import type { NamedWrite, SessionSlots } from './session-slots.js';
-import type { OrderedWrite } from './write-order.js';
+} from './errors.ts';
+import type { ClientPorts } from './client-ports.ts';
+import type { VersionsOf } from './pending-writes.ts';
+import type { Channels } from './connection/pool.ts';
+import type { NamedWrite, SessionSlots } from './session-slots.ts';
+import type { OrderedWrite } from './write-order.ts';
 
 export interface CallLimits {
   /** The limit for the call, or for each page of a range or a watch. */

@@ -1,8 +1,8 @@
 /** The published entry `cairn-kv/unstorage`: a driver for unstorage, which Nuxt and Nitro use. */
-import { CairnClient, HistoryGoneError } from './index.js';
-import type { ClientOptions, PutOptions } from './options.js';
-import type { RawEntry } from './results.js';
-import { putTtlOf, putText, entryText } from './stored-text.js';
+import { CairnClient, HistoryGoneError } from './index.ts';
+import type { ClientOptions, PutOptions } from './options.ts';
+import type { RawEntry } from './results.ts';
+import { putTtlOf, putText, entryText } from './stored-text.ts';
 
 export interface CairnDriverOptions extends ClientOptions {
   /** All keys of the storage begin with this and a colon. The cluster may have other data. */

@@ -1,10 +1,10 @@
 // A watch retries without a time limit, so its reader can't distinguish an outage from keys that do not change. An
 // error would end programs that rely on the retries. A long outage is therefore reported to a callback, or as a warning.
 
-import type { ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { Calls } from './calls.js';
-import { unavailable } from './errors.js';
-import type { WatchOptions } from './options.js';
+import type { ResponseFields } from '../encoding/codec/client-protocol.ts';
+import type { Calls } from './calls.ts';
+import { unavailable } from './errors.ts';
+import type { WatchOptions } from './options.ts';
 
 /** When each client has last warned. Thousands of watches may share an outage, which gets one warning. */
 const warnedMs = new WeakMap<Calls, number>();

@@ -8,9 +8,9 @@
 // The chains would cost a tenth of a put. They are needless while each write goes out at once, on the same connection as
 // the last write of its route. So they are built only after a *disturbance*, until the writes of that time have ended.
 
-import { xxHash32 } from '../base/hash.js';
-import type { Channel } from './connection/channel.js';
-import type { Channels } from './connection/pool.js';
+import { xxHash32 } from '../base/hash.ts';
+import type { Channel } from './connection/channel.ts';
+import type { Channels } from './connection/pool.ts';
 
 /** One key of a write, in the chain of that key. */
 interface Link {

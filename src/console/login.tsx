@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { isLoginNeeded } from './api/request.js';
-import { Button } from './parts/button.js';
-import { Field } from './parts/fields.js';
-import { Logo } from './parts/icons.js';
-import { Failure } from './parts/states.js';
-import { loadSession, logIn, logInWithToken, session } from './state/session.js';
-import { useSubmit } from './state/use-submit.js';
+import { isLoginNeeded } from './api/request.ts';
+import { Button } from './parts/button.tsx';
+import { Field } from './parts/fields.tsx';
+import { Logo } from './parts/icons.tsx';
+import { Failure } from './parts/states.tsx';
+import { loadSession, logIn, logInWithToken, session } from './state/session.ts';
+import { useSubmit } from './state/use-submit.ts';
 
 /** Somebody may have turned authentication on meanwhile. Then the login comes back by itself. */
 async function goBack(): Promise<void> {

@@ -1,7 +1,7 @@
 import { effect } from '@preact/signals';
 import { render } from 'preact';
-import { App } from './app.js';
-import { isRestarting } from './state/session.js';
+import { App } from './app.tsx';
+import { isRestarting } from './state/session.ts';
 import './styles/tokens.css';
 import './styles/base.css';
 import './styles/parts.css';

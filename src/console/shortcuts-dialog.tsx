@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { Dialog } from './parts/dialog.js';
+import { Dialog } from './parts/dialog.tsx';
 
 const GROUPS = {
   Data: [

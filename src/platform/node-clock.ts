@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
-import type { Clock, Timer } from '../ports/clock.js';
-import { clearTimeout, setImmediate, setTimeout } from './real-timers.js';
+import type { Clock, Timer } from '../ports/clock.ts';
+import { clearTimeout, setImmediate, setTimeout } from './real-timers.ts';
 
 /** The longest delay that `setTimeout` accepts. With a longer one Node fires after 1 ms. */
 const LONGEST_DELAY_MS = 2 ** 31 - 1;

@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto';
-import type { Random } from '../ports/random.js';
+import type { Random } from '../ports/random.ts';
 
 /**
  * One call of the system's generator costs about as much as a few KiB of its output, so `uint32`

@@ -8,11 +8,11 @@
 // Queues on different nodes cannot deadlock, because work for other nodes has its own queues. The holder of a permit
 // from such a queue must never wait in another admission queue.
 
-import { CairnError } from '../base/errors.js';
-import { LinkedList } from '../base/linked-list.js';
-import { Semaphore, type PermitRequest } from '../base/semaphore.js';
-import type { Clock } from './clock.js';
-import { QueuePool, type QueueQuota } from './queue-pool.js';
+import { CairnError } from '../base/errors.ts';
+import { LinkedList } from '../base/linked-list.ts';
+import { Semaphore, type PermitRequest } from '../base/semaphore.ts';
+import type { Clock } from './clock.ts';
+import { QueuePool, type QueueQuota } from './queue-pool.ts';
 
 /** Estimates the memory of a waiting request without its body, so that the number of small requests is bounded too. */
 export const REQUEST_OVERHEAD_BYTES: number = 4 << 10;

@@ -1,5 +1,5 @@
-import type { Clock } from './clock.js';
-import type { Random } from './random.js';
+import type { Clock } from './clock.ts';
+import type { Random } from './random.ts';
 
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => void clock.setTimer(delayMs, resolve));

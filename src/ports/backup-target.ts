@@ -1,4 +1,4 @@
-import type { SseSettings } from '../base/s3-encryption.js';
+import type { SseSettings } from '../base/s3-encryption.ts';
 
 /** The folder within a target to which backups and feeds write their files of changes. */
 export const CHANGES_FOLDER = 'changes/';

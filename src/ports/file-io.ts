@@ -1,5 +1,5 @@
-import { CorruptionError } from '../base/errors.js';
-import { DiskError, type Disk, type DiskFile, type SyncDisk, type SyncFile } from './disk.js';
+import { CorruptionError } from '../base/errors.ts';
+import { DiskError, type Disk, type DiskFile, type SyncDisk, type SyncFile } from './disk.ts';
 
 /*
  * A single read or write call may move fewer bytes than asked (rule io-errors-are-errors). The

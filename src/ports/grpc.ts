@@ -1,8 +1,8 @@
 // A gRPC server without its methods: calls that carry messages as bytes in both directions, and end with a status.
 
-import type { CairnError } from '../base/errors.js';
-import type { MemoryBudget, MemoryShare } from './memory-budget.js';
-import type { Certified } from './network.js';
+import type { CairnError } from '../base/errors.ts';
+import type { MemoryBudget, MemoryShare } from './memory-budget.ts';
+import type { Certified } from './network.ts';
 
 /** How long a call waits for memory, unless its own deadline is earlier. Few clients repeat a rejected call. */
 export const MAX_GRPC_MEMORY_WAIT_MS = 30_000;

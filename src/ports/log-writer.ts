@@ -1,4 +1,4 @@
-import type { KeyId } from '../base/key-id.js';
+import type { KeyId } from '../base/key-id.ts';
 
 /**
  * The thread that writes the log, as the main thread sees it. Both share two areas: the ring with

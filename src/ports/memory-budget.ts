@@ -12,11 +12,11 @@
 // Work is thus granted at most the budget, plus one share for each stage. Memory that cannot wait, such as the response
 // to a write that has taken effect, is counted too. It *overcommits* the budget, which delays all other large work.
 
-import { CairnError, SlowClientError } from '../base/errors.js';
-import { AdmissionQueue, type Caller, type QueuedRequest } from './admission-queue.js';
-import type { Clock, Timer } from './clock.js';
-import type { Connection } from './network.js';
-import { MAX_QUEUED_BYTES, QueuePool } from './queue-pool.js';
+import { CairnError, SlowClientError } from '../base/errors.ts';
+import { AdmissionQueue, type Caller, type QueuedRequest } from './admission-queue.ts';
+import type { Clock, Timer } from './clock.ts';
+import type { Connection } from './network.ts';
+import { MAX_QUEUED_BYTES, QueuePool } from './queue-pool.ts';
 
 /** A message up to this size that is handled at once needs no share. An eighth of the budget is for small shares. */
 export const SMALL_MESSAGE_BYTES: number = 64 << 10;

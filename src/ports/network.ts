@@ -1,4 +1,4 @@
-import type { PooledBuffer } from '../base/pooled-buffer.js';
+import type { PooledBuffer } from '../base/pooled-buffer.ts';
 
 /**
  * Byte streams between processes, as `node:net` gives them. Bytes arrive in order, or the

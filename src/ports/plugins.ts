@@ -1,6 +1,6 @@
-import type { PluginJson } from '../base/plugin-json.js';
-import type { FromPlugin, StartMessage, ToPlugin } from '../base/plugin-messages.js';
-import type { QueueStats } from './admission-queue.js';
+import type { PluginJson } from '../base/plugin-json.ts';
+import type { FromPlugin, StartMessage, ToPlugin } from '../base/plugin-messages.ts';
+import type { QueueStats } from './admission-queue.ts';
 
 /** A plugin as the operator has named it. */
 export interface PluginDefinition {

@@ -2,7 +2,7 @@
 // The queues therefore share a pool. Each queue has a *quota*: a guaranteed part, and further bytes from the pool up to
 // the queue's own limit. server/node/memory-account.ts sets the size of the pool.
 
-import { CairnError } from '../base/errors.js';
+import { CairnError } from '../base/errors.ts';
 
 const MEBIBYTE = 1 << 20;
 export const MAX_QUEUED_BYTES: number = 64 * MEBIBYTE;

@@ -4,9 +4,9 @@
 // So a read starts without a share, and accounts for each value before it keeps the value. If the budget has no room,
 // the read drops all its values, waits for a share, and runs again. A waiting read thus holds no memory.
 
-import { CairnError } from '../base/errors.js';
-import type { Caller } from './admission-queue.js';
-import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES, type MemoryShare } from './memory-budget.js';
+import { CairnError } from '../base/errors.ts';
+import type { Caller } from './admission-queue.ts';
+import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES, type MemoryShare } from './memory-budget.ts';
 
 /** An error would waste the earlier pages of a stream, so a later page waits longer than a request. */
 export const MAX_PAGE_WAIT_MS = 60_000;

@@ -1,8 +1,8 @@
 // A sink is where a feed delivers: a webhook, a subject of NATS JetStream, or files. Users of the
 // API name sinks, so a node treats them with more suspicion than a backup target. It reaches only
 // those that `--feed-allow` names, follows no redirect, and repeats no text of their answers.
-import { CairnError } from '../base/errors.js';
-import type { BackupTarget, Compressor, TargetSettings } from './backup-target.js';
+import { CairnError } from '../base/errors.ts';
+import type { BackupTarget, Compressor, TargetSettings } from './backup-target.ts';
 
 /** An attempt that the receiver has not confirmed within this time has failed. */
 export const SINK_TIMEOUT_MS = 15_000;

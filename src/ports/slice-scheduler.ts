@@ -5,8 +5,8 @@
 // budget for each loop turn. When the budget is spent, tasks wait for a later turn in order of
 // arrival. Scheduling is cooperative: the task that exceeds the budget is not interrupted.
 
-import { Fifo } from '../base/fifo.js';
-import type { Clock } from './clock.js';
+import { Fifo } from '../base/fifo.ts';
+import type { Clock } from './clock.ts';
 
 export type SchedulerClock = Pick<Clock, 'monotonicMs' | 'defer' | 'setTimer'>;
 

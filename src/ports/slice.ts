@@ -1,5 +1,5 @@
-import type { Clock } from './clock.js';
-import type { SliceScheduler } from './slice-scheduler.js';
+import type { Clock } from './clock.ts';
+import type { SliceScheduler } from './slice-scheduler.ts';
 
 /**
  * Long work on the main thread yields to the event loop after this time, so that sockets are read.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseWithBigints, stringifyWithBigints } from '../../src/base/bigint-json.js';
+import { parseWithBigints, stringifyWithBigints } from '../../src/base/bigint-json.ts';
 
 test('an integer becomes a bigint exactly if a number would print other digits', () => {
   for (const digits of [

@@ -7,8 +7,8 @@ import {
   readTimestampAtTime,
   wallMsAt,
   type ClockStep,
-} from '../../src/base/clock-steps.js';
-import { readTimestampAtMs, revisionAtMs, REVISIONS_PER_MS_AHEAD } from '../../src/base/times.js';
+} from '../../src/base/clock-steps.ts';
+import { readTimestampAtMs, revisionAtMs, REVISIONS_PER_MS_AHEAD } from '../../src/base/times.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;

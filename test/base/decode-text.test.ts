@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../sim/prng.js';
-import { decodeText } from '../../src/base/decode-text.js';
+import { Prng } from '../../sim/prng.ts';
+import { decodeText } from '../../src/base/decode-text.ts';
 
 test('any range of any bytes decodes as with Buffer', () => {
   const prng = new Prng(1);

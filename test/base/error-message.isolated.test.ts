@@ -3,13 +3,13 @@ import dns from 'node:dns';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { errorMessage } from '../../src/base/error-message.js';
-import { callHttp } from '../../src/cli/connect/call-http.js';
-import { getCluster } from '../../src/client/management/calls.js';
-import { NodeNetwork } from '../../src/platform/network/node-network.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { JwtKeys } from '../../src/platform/secrets/jwt-keys.js';
-import { LogLines } from '../server/api/log-lines.js';
+import { errorMessage } from '../../src/base/error-message.ts';
+import { callHttp } from '../../src/cli/connect/call-http.ts';
+import { getCluster } from '../../src/client/management/calls.ts';
+import { NodeNetwork } from '../../src/platform/network/node-network.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { JwtKeys } from '../../src/platform/secrets/jwt-keys.ts';
+import { LogLines } from '../server/api/log-lines.ts';
 
 test('an error without a message is described by its code or its name', () => {
   assert.equal(errorMessage(Object.assign(new Error(), { code: 'EIO' })), 'EIO');

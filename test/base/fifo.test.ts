@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Fifo } from '../../src/base/fifo.js';
+import { Fifo } from '../../src/base/fifo.ts';
 
 test('a fifo behaves as an array with push and shift', async () => {
   await fc.assert(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { xxHash32 } from '../../src/base/hash.js';
+import { xxHash32 } from '../../src/base/hash.ts';
 
 const PUBLISHED: readonly (readonly [string, number])[] = [
   ['', 0x02cc5d05],

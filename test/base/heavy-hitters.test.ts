@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HeavyHitters } from '../../src/base/heavy-hitters.js';
+import { HeavyHitters } from '../../src/base/heavy-hitters.ts';
 
 test('the counts are exact while the table has room', () => {
   const table = new HeavyHitters(2);

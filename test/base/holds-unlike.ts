@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { plantMutations, type Mutation } from '../../src/base/mutations.js';
+import { plantMutations, type Mutation } from '../../src/base/mutations.ts';
 
 /**
  * Runs `check` as it is and with the planted bug. The second run must fail: with an assertion of the

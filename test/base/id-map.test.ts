@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { IdMap } from '../../src/base/id-map.js';
+import { IdMap } from '../../src/base/id-map.ts';
 
 test('an id map holds what a Map would, also when ids share a slot or come twice', async () => {
   const ids = fc

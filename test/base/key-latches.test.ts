@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KeyLatches, type LatchRequest } from '../../src/base/key-latches.js';
-import { Prng } from '../../sim/prng.js';
+import { KeyLatches, type LatchRequest } from '../../src/base/key-latches.ts';
+import { Prng } from '../../sim/prng.ts';
 
 function meet(a: LatchRequest, b: LatchRequest): boolean {
   return [...a.keys].some(([name, isExclusive]) => b.keys.has(name) && (isExclusive || b.keys.get(name)!));

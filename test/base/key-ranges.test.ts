@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { covers, disjoint, without, type KeyRange } from '../../src/base/key-ranges.js';
-import { Prng } from '../../sim/prng.js';
+import { covers, disjoint, without, type KeyRange } from '../../src/base/key-ranges.ts';
+import { Prng } from '../../sim/prng.ts';
 
 const KEYS = ['', 'a', 'a\0', 'aa', 'b', 'c', 'cc', 'd'].map((key) => Buffer.from(key));
 

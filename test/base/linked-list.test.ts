@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { LinkedList, type ListEntry } from '../../src/base/linked-list.js';
+import { LinkedList, type ListEntry } from '../../src/base/linked-list.ts';
 
 test('a linked list has the items of a Set with the same changes, also if an entry is removed twice', async () => {
   await fc.assert(

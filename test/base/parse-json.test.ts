@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { parseJsonText } from '../../src/base/parse-json.js';
-import { parseJson } from '../../src/client/json-value.js';
+import { parseJsonText } from '../../src/base/parse-json.ts';
+import { parseJson } from '../../src/client/json-value.ts';
 
 const escapeAsPython = (text: string): string =>
   text.replaceAll(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);

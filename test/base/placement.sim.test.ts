@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { xxHash32 } from '../../src/base/hash.js';
-import { partitionOf, partitionOfRange } from '../../src/base/placement.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import { partitionOf, partitionOfRange } from '../../src/base/placement.ts';
 
 function place(key: string, count = 64): number {
   const bytes = Buffer.from(key);

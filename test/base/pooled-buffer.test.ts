@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { bufferPool, PooledBuffer } from '../../src/base/pooled-buffer.js';
+import { bufferPool, PooledBuffer } from '../../src/base/pooled-buffer.ts';
 
 function withPool(t: TestContext, settings: Partial<typeof bufferPool>): void {
   const { maxSpareBytes, poisonsBuffers } = bufferPool;

@@ -1,4 +1,4 @@
-import { FEATURE_VERSIONS, HIGHEST_VERSION, type Feature } from '../../src/base/versions.js';
+import { FEATURE_VERSIONS, HIGHEST_VERSION, type Feature } from '../../src/base/versions.ts';
 
 /** The cluster version of a release that does not exist yet, with one feature. */
 export const PRETEND_VERSION = HIGHEST_VERSION + 1;

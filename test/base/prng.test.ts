@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionFailure } from '../../src/base/assert.js';
-import { Prng } from '../../sim/prng.js';
+import { AssertionFailure } from '../../src/base/assert.ts';
+import { Prng } from '../../sim/prng.ts';
 
 test('below reaches every value under its bound and no other', () => {
   const prng = new Prng(1);

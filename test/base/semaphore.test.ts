@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionFailure } from '../../src/base/assert.js';
-import { Prng } from '../../sim/prng.js';
-import { Semaphore, type PermitRequest } from '../../src/base/semaphore.js';
+import { AssertionFailure } from '../../src/base/assert.ts';
+import { Prng } from '../../sim/prng.ts';
+import { Semaphore, type PermitRequest } from '../../src/base/semaphore.ts';
 
 test('a released permit goes to the waiter, not to a new caller', async () => {
   const semaphore = new Semaphore(1);

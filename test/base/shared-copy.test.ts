@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { copyShared } from '../../src/base/shared-copy.js';
+import { copyShared } from '../../src/base/shared-copy.ts';
 
 test('a copy to and from shared memory changes its bytes and no others, at any alignment', () => {
   const plain = (): Uint8Array => new Uint8Array(3000).subarray(1);

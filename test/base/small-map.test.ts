@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { SmallMap, type KeyIdentity } from '../../src/base/small-map.js';
+import { SmallMap, type KeyIdentity } from '../../src/base/small-map.ts';
 
 interface Numbered {
   readonly number: number;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readTimestampAtMs, REVISION_EPOCH_MS, revisionToMs, timeToMs } from '../../src/base/times.js';
+import { readTimestampAtMs, REVISION_EPOCH_MS, revisionToMs, timeToMs } from '../../src/base/times.ts';
 
 test('a time of RFC 3339 is read with its fraction and its offset', () => {
   assert.equal(timeToMs('2026-11-30T05:46:00.5Z'), Date.UTC(2026, 10, 30, 5, 46, 0, 500));

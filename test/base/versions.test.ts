@@ -6,8 +6,8 @@ import {
   opensDirectoryFormat,
   readsFormat,
   requireFeature,
-} from '../../src/base/versions.js';
-import { PRETEND_FEATURE, PRETEND_VERSION } from './pretend-version.js';
+} from '../../src/base/versions.ts';
+import { PRETEND_FEATURE, PRETEND_VERSION } from './pretend-version.ts';
 
 test('the directories of all releases open, and those of later releases do not (rule old-data-always-opens)', () => {
   for (const format of [1, 1.5, 2, 6, 12, 19, HIGHEST_VERSION]) assert.ok(opensDirectoryFormat(format), `${format}`);

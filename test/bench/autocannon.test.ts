@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
-import { root } from '../../bench/runner/child.js';
-import { COMMANDS } from '../../bench/server/autocannon.js';
+import { root } from '../../bench/runner/child.ts';
+import { COMMANDS } from '../../bench/server/autocannon.ts';
 
 test('the autocannon commands of docs/benchmarks.md are those that the benchmark runs', () => {
   const page = fs.readFileSync(`${root}/docs/benchmarks.md`, 'utf8');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { growthLines } from '../../bench/page/growth-table.js';
-import type { Figure } from '../../bench/runner/row.js';
-import { verdict } from '../../bench/runner/statistics.js';
+import { growthLines } from '../../bench/page/growth-table.ts';
+import type { Figure } from '../../bench/runner/row.ts';
+import { verdict } from '../../bench/runner/statistics.ts';
 import {
   BASELINE,
   CONTROL,
@@ -10,8 +10,8 @@ import {
   LARGER_CLUSTERS,
   sidesFor,
   type Round,
-} from '../../bench/server/growing-cluster/figures.js';
-import { LOADS } from '../../bench/server/growing-cluster/loads.js';
+} from '../../bench/server/growing-cluster/figures.ts';
+import { LOADS } from '../../bench/server/growing-cluster/loads.ts';
 
 const NINE = LARGER_CLUSTERS.at(-1)!;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { documentOf, jsonOf, shuffledIds } from '../../bench/server/large/documents.js';
-import { scrambledZipfian } from '../../bench/server/large/workloads.js';
-import { Prng } from '../../sim/prng.js';
+import { documentOf, jsonOf, shuffledIds } from '../../bench/server/large/documents.ts';
+import { scrambledZipfian } from '../../bench/server/large/workloads.ts';
+import { Prng } from '../../sim/prng.ts';
 
 test('a value of the large store is JSON of 500 bytes, whatever its id', () => {
   for (const id of [0, 999, 29_999_999]) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { LaunchedProcess } from '../../bench/runner/launched-process.js';
+import { LaunchedProcess } from '../../bench/runner/launched-process.ts';
 
 function launch(script: string, input = ''): LaunchedProcess {
   return new LaunchedProcess('the server', 'sh', ['-c', script], { input });

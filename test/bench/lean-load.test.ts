@@ -4,8 +4,8 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { KEY_COUNT, valueOf } from '../../bench/runner/data-set.js';
-import { requestsForAllKeys, responseReader, sendLeanLoad } from '../../bench/runner/lean-load.js';
+import { KEY_COUNT, valueOf } from '../../bench/runner/data-set.ts';
+import { requestsForAllKeys, responseReader, sendLeanLoad } from '../../bench/runner/lean-load.ts';
 
 const CONNECTIONS = 4;
 const RESPONSE = 'HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\n{"value":12}';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { localPort, Loopback } from '../../bench/runner/loopback.js';
+import { localPort, Loopback } from '../../bench/runner/loopback.ts';
 
 test('claims share no port, also on an address that they share', async () => {
   const first = await Promise.all(Array.from({ length: 50 }, () => localPort(12)));

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
-import { ratioText } from '../../bench/page/markdown.js';
-import { root } from '../../bench/runner/child.js';
-import type { SavedRun } from '../../bench/runner/report.js';
-import type { Figure } from '../../bench/runner/row.js';
-import { plainFigure, ratioFigure } from '../../bench/runner/statistics.js';
-import { block, published, SAVED_RUN } from './published.js';
+import { ratioText } from '../../bench/page/markdown.ts';
+import { root } from '../../bench/runner/child.ts';
+import type { SavedRun } from '../../bench/runner/report.ts';
+import type { Figure } from '../../bench/runner/row.ts';
+import { plainFigure, ratioFigure } from '../../bench/runner/statistics.ts';
+import { block, published, SAVED_RUN } from './published.ts';
 
 const PAGE = `before\n${block('large-costs')}\nafter\n`;
 

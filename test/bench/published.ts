@@ -1,6 +1,6 @@
-import { fillBlocks } from '../../bench/page/blocks.js';
-import { json, type SavedRun } from '../../bench/runner/report.js';
-import type { Figure } from '../../bench/runner/row.js';
+import { fillBlocks } from '../../bench/page/blocks.ts';
+import { json, type SavedRun } from '../../bench/runner/report.ts';
+import type { Figure } from '../../bench/runner/row.ts';
 
 export const SAVED_RUN = JSON.parse(json([], { quick: false, seconds: 3, keys: undefined })) as SavedRun;
 

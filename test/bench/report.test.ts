@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chart } from '../../bench/runner/chart.js';
-import { table } from '../../bench/runner/report.js';
-import { plainFigure, ratioFigure } from '../../bench/runner/statistics.js';
+import { chart } from '../../bench/runner/chart.ts';
+import { table } from '../../bench/runner/report.ts';
+import { plainFigure, ratioFigure } from '../../bench/runner/statistics.ts';
 
 const series = (name: string, rounds: number[]) => ({ name, unit: '/s', rounds });
 const against = (name: string, ours: number[], theirs: number[]) =>

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runtimeInLogLine } from '../../bench/runner/cairn-node.js';
-import type { Figure } from '../../bench/runner/row.js';
-import { plainFigure } from '../../bench/runner/statistics.js';
-import { computedRate } from '../../bench/server/targets/computed-rate.js';
-import { targetsText } from '../../bench/server/targets/report.js';
-import { block, published } from './published.js';
+import { runtimeInLogLine } from '../../bench/runner/cairn-node.ts';
+import type { Figure } from '../../bench/runner/row.ts';
+import { plainFigure } from '../../bench/runner/statistics.ts';
+import { computedRate } from '../../bench/server/targets/computed-rate.ts';
+import { targetsText } from '../../bench/server/targets/report.ts';
+import { block, published } from './published.ts';
 
 function figure(name: string, target: number, rate: number, generatorBusyShare: number): Figure {
   return {

@@ -1,6 +1,6 @@
 // Prints the models of the rows `infer` and `predict` as JSON, with the rows that they were trained on.
-import type { TrainedModels } from '../../bench/server/plugins/models.js';
-import { samples, trainBoostedTrees, trainLogisticRegression } from '../plugins/models/trainers.js';
+import type { TrainedModels } from '../../bench/server/plugins/models.ts';
+import { samples, trainBoostedTrees, trainLogisticRegression } from '../plugins/models/trainers.ts';
 
 const training = samples(1000, 1);
 const models: TrainedModels = {

@@ -1,4 +1,4 @@
-import { keyOfEachPartition } from '../integration/partition-keys.js';
+import { keyOfEachPartition } from '../integration/partition-keys.ts';
 
 /** All keys of the bank begin with it. */
 export const BANK_PREFIX = 'bank/';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../sim/prng.js';
-import { CairnClient } from '../../src/client/index.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { ACCOUNTS, firstValues, KnownTransfers, LEDGERS, problemOf, type Ledger } from './bank-state.js';
-import { Bank } from './bank.js';
+import { Prng } from '../../sim/prng.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { ACCOUNTS, firstValues, KnownTransfers, LEDGERS, problemOf, type Ledger } from './bank-state.ts';
+import { Bank } from './bank.ts';
 
 const NOTHING_ANSWERED = LEDGERS.map(() => 0);
 

@@ -1,9 +1,9 @@
-import type { Prng } from '../../sim/prng.js';
-import { CairnClient, ClientError, ConflictError, type Transaction } from '../../src/client/index.js';
-import { ACCOUNTS, BANK_PREFIX, firstValues, KnownTransfers, LEDGERS, problemOf, type Ledger } from './bank-state.js';
-import type { NodePlace } from './cluster.js';
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
+import type { Prng } from '../../sim/prng.ts';
+import { CairnClient, ClientError, ConflictError, type Transaction } from '../../src/client/index.ts';
+import { ACCOUNTS, BANK_PREFIX, firstValues, KnownTransfers, LEDGERS, problemOf, type Ledger } from './bank-state.ts';
+import type { NodePlace } from './cluster.ts';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
 
 const READERS = 2;
 /** Longer than a node takes to answer that the outcome is unknown. */

@@ -1,7 +1,7 @@
-import { tryBatch } from '../../src/client/bulk.js';
-import { CairnClient, ClientError, ConflictError, type WriteOptions } from '../../src/client/index.js';
-import type { Condition, Outcome } from '../../sim/checkers/operation.js';
-import type { BatchEntry, ClusterClient, ScanOutcome, StaleOutcome } from '../../sim/cluster/cluster-client.js';
+import { tryBatch } from '../../src/client/bulk.ts';
+import { CairnClient, ClientError, ConflictError, type WriteOptions } from '../../src/client/index.ts';
+import type { Condition, Outcome } from '../../sim/checkers/operation.ts';
+import type { BatchEntry, ClusterClient, ScanOutcome, StaleOutcome } from '../../sim/cluster/cluster-client.ts';
 
 const ANSWER_LIMIT_MS = 4000;
 

@@ -1,9 +1,9 @@
-import type { Prng } from '../../sim/prng.js';
-import type { Operation, Outcome } from '../../sim/checkers/operation.js';
-import type { ClusterClient } from '../../sim/cluster/cluster-client.js';
-import type { RestOfGeneration } from './generation.js';
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
+import type { Prng } from '../../sim/prng.ts';
+import type { Operation, Outcome } from '../../sim/checkers/operation.ts';
+import type { ClusterClient } from '../../sim/cluster/cluster-client.ts';
+import type { RestOfGeneration } from './generation.ts';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
 
 const PREFIX = 'bulk/';
 const KEYS = 400;

@@ -1,7 +1,7 @@
-import type { Prng } from '../../sim/prng.js';
-import { FAULTS, NEEDS_MAJORITY, NETWORK_FAULTS, type FaultName, type Trouble, type World } from './faults.js';
-import type { PartitionProbes } from './partition-probes.js';
-import { milliseconds, sleep } from './system.js';
+import type { Prng } from '../../sim/prng.ts';
+import { FAULTS, NEEDS_MAJORITY, NETWORK_FAULTS, type FaultName, type Trouble, type World } from './faults.ts';
+import type { PartitionProbes } from './partition-probes.ts';
+import { milliseconds, sleep } from './system.ts';
 
 /**
  * Rule recovery-within-5-s allows 5 s. A machine that is shared with other work may need several

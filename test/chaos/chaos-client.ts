@@ -1,12 +1,12 @@
-import type { Prng } from '../../sim/prng.js';
-import type { Condition, Outcome } from '../../sim/checkers/operation.js';
+import type { Prng } from '../../sim/prng.ts';
+import type { Condition, Outcome } from '../../sim/checkers/operation.ts';
 import type {
   BatchEntry,
   ClusterClient,
   ScanOutcome,
   ScanRange,
   StaleOutcome,
-} from '../../sim/cluster/cluster-client.js';
+} from '../../sim/cluster/cluster-client.ts';
 
 /** What clients were told, counted. */
 export class Tally {

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { sandboxObstacle } from './sandbox.js';
-import { NETWORK_NEEDS } from './zones/network.js';
+import { sandboxObstacle } from './sandbox.ts';
+import { NETWORK_NEEDS } from './zones/network.ts';
 
 const COMMAND = fileURLToPath(new URL('./command.js', import.meta.url));
 /** Longer runs: `npm run chaos`. */

@@ -1,10 +1,10 @@
 import { mkdirSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import type { ClusterStatus } from '../../src/base/cluster-json.js';
-import { NodeProcess } from './node-process.js';
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
+import type { ClusterStatus } from '../../src/base/cluster-json.ts';
+import { NodeProcess } from './node-process.ts';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
 
 /** Where a node is and how it is started. Its ports stay when it is started again. */
 export interface NodePlace {

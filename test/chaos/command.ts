@@ -1,4 +1,4 @@
-import { main } from './main.js';
+import { main } from './main.ts';
 
 process.exitCode = await main(process.argv.slice(2), (text) => process.stdout.write(text));
 // Ends the clients' open connections and timers.

@@ -1,9 +1,9 @@
-import { CairnClient, ClientError } from '../../src/client/index.js';
-import type { Cluster } from './cluster.js';
-import { leadingMost, ledBy } from './faults.js';
-import { keyOfEachPartition } from '../integration/partition-keys.js';
-import type { PartitionProbes } from './partition-probes.js';
-import { milliseconds, sleep, spread } from './system.js';
+import { CairnClient, ClientError } from '../../src/client/index.ts';
+import type { Cluster } from './cluster.ts';
+import { leadingMost, ledBy } from './faults.ts';
+import { keyOfEachPartition } from '../integration/partition-keys.ts';
+import type { PartitionProbes } from './partition-probes.ts';
+import { milliseconds, sleep, spread } from './system.ts';
 
 const LIMIT_MS = 60_000;
 /** How long a node may take until it leads its share again. */

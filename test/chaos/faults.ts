@@ -1,11 +1,11 @@
-import type { Prng } from '../../sim/prng.js';
-import type { Cluster } from './cluster.js';
-import { FlippedByte } from './flipped-byte.js';
-import type { Links } from './links.js';
-import type { Load } from './load.js';
-import type { SmallDisk } from './small-disk.js';
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
+import type { Prng } from '../../sim/prng.ts';
+import type { Cluster } from './cluster.ts';
+import { FlippedByte } from './flipped-byte.ts';
+import type { Links } from './links.ts';
+import type { Load } from './load.ts';
+import type { SmallDisk } from './small-disk.ts';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
 
 export interface World {
   readonly cluster: Cluster;

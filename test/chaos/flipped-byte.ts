@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, readSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Prng } from '../../sim/prng.js';
+import type { Prng } from '../../sim/prng.ts';
 import {
   alignUp,
   checksumSeed,
@@ -10,8 +10,8 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_MAGIC,
   recordBodyBytes,
-} from '../../src/storage/log/format.js';
-import { parseLogFileName } from '../../src/storage/log/file-names.js';
+} from '../../src/storage/log/format.ts';
+import { parseLogFileName } from '../../src/storage/log/file-names.ts';
 
 /**
  * The share of a table in front of its index and footer. A flipped byte there damages one block,

@@ -1,16 +1,16 @@
-import type { Prng } from '../../sim/prng.js';
-import { checkDurability, type FinalValue } from '../../sim/checkers/durability.js';
-import { byKey, UndecidedError } from '../../sim/checkers/linearizability.js';
-import type { Operation } from '../../sim/checkers/operation.js';
-import { checkHistory } from '../../sim/cluster/check-history.js';
-import { ClientHistory } from '../../sim/cluster/client-history.js';
-import type { ClusterClient } from '../../sim/cluster/cluster-client.js';
-import { Reached } from '../../sim/cluster/reached.js';
-import type { CallKind, WorkloadShape } from '../../sim/cluster/swarm.js';
-import { Workload } from '../../sim/cluster/workload.js';
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
-import { ChaosWatcher, type Follow } from './watcher.js';
+import type { Prng } from '../../sim/prng.ts';
+import { checkDurability, type FinalValue } from '../../sim/checkers/durability.ts';
+import { byKey, UndecidedError } from '../../sim/checkers/linearizability.ts';
+import type { Operation } from '../../sim/checkers/operation.ts';
+import { checkHistory } from '../../sim/cluster/check-history.ts';
+import { ClientHistory } from '../../sim/cluster/client-history.ts';
+import type { ClusterClient } from '../../sim/cluster/cluster-client.ts';
+import { Reached } from '../../sim/cluster/reached.ts';
+import type { CallKind, WorkloadShape } from '../../sim/cluster/swarm.ts';
+import { Workload } from '../../sim/cluster/workload.ts';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
+import { ChaosWatcher, type Follow } from './watcher.ts';
 
 /** Rounds of reading, 200 ms apart, until every key of a generation is known. */
 const READ_ROUNDS = 600;

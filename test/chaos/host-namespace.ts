@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { readlinkSync } from 'node:fs';
-import { obstacleOf, run, sleep } from './system.js';
+import { obstacleOf, run, sleep } from './system.ts';
 
 /** A network namespace that stands for one machine. It ends with the sandbox. */
 export interface HostNamespace {

@@ -1,14 +1,14 @@
 import { Agent, request } from 'node:http';
-import { outcomeOf } from '../../src/client/errors.js';
-import type { Condition, Outcome } from '../../sim/checkers/operation.js';
-import type { ScanItem } from '../../sim/checkers/scan.js';
+import { outcomeOf } from '../../src/client/errors.ts';
+import type { Condition, Outcome } from '../../sim/checkers/operation.ts';
+import type { ScanItem } from '../../sim/checkers/scan.ts';
 import type {
   BatchEntry,
   ClusterClient,
   ScanOutcome,
   ScanRange,
   StaleOutcome,
-} from '../../sim/cluster/cluster-client.js';
+} from '../../sim/cluster/cluster-client.ts';
 
 /** Longer than a node takes to answer 504, to tell a node that hangs from one that answers. */
 const ANSWER_LIMIT_MS = 4000;

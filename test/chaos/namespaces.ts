@@ -1,7 +1,7 @@
-import { addBridge, addHost, findNetemObstacle, type HostNamespace } from './host-namespace.js';
-import type { Links } from './links.js';
-import { Relay } from './relay.js';
-import { obstacleOf, run } from './system.js';
+import { addBridge, addHost, findNetemObstacle, type HostNamespace } from './host-namespace.ts';
+import type { Links } from './links.ts';
+import { Relay } from './relay.ts';
+import { obstacleOf, run } from './system.ts';
 
 const BRIDGE = '10.77.0.254';
 const PEER_PORT = '9091';

@@ -1,6 +1,6 @@
 import { createWriteStream } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { LaunchedProcess } from '../../bench/runner/launched-process.js';
+import { LaunchedProcess } from '../../bench/runner/launched-process.ts';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const PLANTING_PROGRAM = fileURLToPath(new URL('./plant.js', import.meta.url));

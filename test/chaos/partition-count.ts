@@ -1,4 +1,4 @@
-import { wholeNumber } from './whole-number.js';
+import { wholeNumber } from './whole-number.ts';
 
 /** By the remainder of the seed. */
 const COUNTS = [64, 1, 4];

@@ -1,8 +1,8 @@
-import { CairnClient } from '../../src/client/index.js';
-import { keyOfEachPartition } from '../integration/partition-keys.js';
-import type { Cluster } from './cluster.js';
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { keyOfEachPartition } from '../integration/partition-keys.ts';
+import type { Cluster } from './cluster.ts';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
 
 const TRY_MS = 3500;
 /**

@@ -3,9 +3,9 @@
  * late or not at all. The first frame, the hello of the peer protocol, names the calling node.
  */
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { PeerFrameSplitter } from '../../src/encoding/codec/peer-frame.js';
-import { decodePeerFrame, MAX_PEER_HELLO_BYTES } from '../../src/encoding/codec/peer-protocol.js';
-import type { LinkRule, RelayOpened, RelayOrder, RelayTarget } from './relay-messages.js';
+import { PeerFrameSplitter } from '../../src/encoding/codec/peer-frame.ts';
+import { decodePeerFrame, MAX_PEER_HELLO_BYTES } from '../../src/encoding/codec/peer-protocol.ts';
+import type { LinkRule, RelayOpened, RelayOrder, RelayTarget } from './relay-messages.ts';
 
 /** The least time until TCP on Linux sends a packet again. Each further loss doubles it. */
 const RETRANSMISSION_MS = 200;

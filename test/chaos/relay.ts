@@ -1,8 +1,8 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import type { Links } from './links.js';
-import type { LinkRule, RelayOpened, RelayOrder, RelayTarget } from './relay-messages.js';
+import type { Links } from './links.ts';
+import type { LinkRule, RelayOpened, RelayOrder, RelayTarget } from './relay-messages.ts';
 
 const PROCESS = fileURLToPath(new URL('./relay-process.js', import.meta.url));
 

@@ -1,5 +1,5 @@
 import { availableParallelism, loadavg } from 'node:os';
-import { ChaosViolation } from './violation.js';
+import { ChaosViolation } from './violation.ts';
 
 export type Say = (text: string) => void;
 

@@ -1,7 +1,7 @@
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { mkdir, open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { run } from './system.js';
+import { run } from './system.ts';
 
 const SIZE_MB = 320;
 const CHUNK_BYTES = 4 << 20;

@@ -1,5 +1,5 @@
-import { sleep } from './system.js';
-import { ChaosViolation } from './violation.js';
+import { sleep } from './system.ts';
+import { ChaosViolation } from './violation.ts';
 
 /** Long enough for everything that does happen, also on a very busy machine. */
 export const TIMEOUT_MS = 120_000;

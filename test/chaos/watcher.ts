@@ -1,7 +1,7 @@
-import type { Watched, WatchedEvent } from '../../sim/checkers/watched.js';
-import { HistoryGoneError, UnavailableError, type CairnClient } from '../../src/client/index.js';
-import type { NodePlace } from './cluster.js';
-import { sleep } from './system.js';
+import type { Watched, WatchedEvent } from '../../sim/checkers/watched.ts';
+import { HistoryGoneError, UnavailableError, type CairnClient } from '../../src/client/index.ts';
+import type { NodePlace } from './cluster.ts';
+import { sleep } from './system.ts';
 
 const PAUSE_MS = 100;
 const UP_TO_DATE_MS = 30_000;

@@ -1,15 +1,15 @@
 import { mkdirSync } from 'node:fs';
-import { Loopback } from '../../bench/runner/loopback.js';
-import type { Prng } from '../../sim/prng.js';
-import { Cluster, type NodePlace } from './cluster.js';
-import type { World } from './faults.js';
-import type { HostNamespace } from './host-namespace.js';
-import type { Links } from './links.js';
-import { Load } from './load.js';
-import { NamespaceLinks } from './namespaces.js';
-import { Relay, RelayLinks } from './relay.js';
-import { isInside } from './sandbox.js';
-import { SmallDisk } from './small-disk.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import type { Prng } from '../../sim/prng.ts';
+import { Cluster, type NodePlace } from './cluster.ts';
+import type { World } from './faults.ts';
+import type { HostNamespace } from './host-namespace.ts';
+import type { Links } from './links.ts';
+import { Load } from './load.ts';
+import { NamespaceLinks } from './namespaces.ts';
+import { Relay, RelayLinks } from './relay.ts';
+import { isInside } from './sandbox.ts';
+import { SmallDisk } from './small-disk.ts';
 
 export interface WorldOptions {
   readonly directory: string;

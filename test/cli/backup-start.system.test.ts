@@ -6,12 +6,12 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
-import { testKey } from '../encoding/codec/test-keys.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.js';
-import { runCli, type Ran } from './run-cli.js';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.ts';
+import { testKey } from '../encoding/codec/test-keys.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.ts';
+import { runCli, type Ran } from './run-cli.ts';
 
 const node = await WatchedNode.shared();
 const PLACE = `s3://${BUCKET}/p`;

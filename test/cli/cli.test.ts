@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
-import { run } from '../../src/cli/program.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { runCli, type Ran } from './run-cli.js';
+import { run } from '../../src/cli/program.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { runCli, type Ran } from './run-cli.ts';
 
 /** A command that talks to the node on this port, unless it names another one. */
 function cairn(port: number, commandLine: readonly string[], input: string | Uint8Array = ''): Promise<Ran> {

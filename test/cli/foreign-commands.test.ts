@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandInsteadOf, INSTEAD, SUBCOMMAND_INSTEAD } from '../../src/cli/foreign-commands.js';
-import { runCli } from './run-cli.js';
+import { commandInsteadOf, INSTEAD, SUBCOMMAND_INSTEAD } from '../../src/cli/foreign-commands.ts';
+import { runCli } from './run-cli.ts';
 
 test('a command of Redis or etcd is wrong usage, and the error names that of Cairn', async () => {
   for (const [word, meant] of [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { runCli } from './run-cli.js';
+import { runCli } from './run-cli.ts';
 
 async function helpOf(...command: string[]): Promise<string> {
   return (await runCli([...command, '--help'])).out;

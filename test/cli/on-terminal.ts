@@ -1,9 +1,9 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
-import { missing } from '../deploy/tool.js';
-import { afterwards } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { missing } from '../deploy/tool.ts';
+import { afterwards } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 export const CTRL_C = '\x03';
 /** `script` gives a command a terminal; that of macOS takes other options. */

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 const PRINT_SCORE = `import { readFileSync, writeSync } from 'node:fs';
   process.on('exit', () => writeSync(1, 'score ' + readFileSync('/proc/self/oom_score_adj')));`;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startFixture } from '../server/api/http/http-fixture.js';
-import { peopledAccess } from '../database/access/memory-access.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
-import { NEVER } from '../../src/database/commands/command.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import type { MemoryService } from '../database/service/memory-service.js';
-import { runCli, type Ran } from './run-cli.js';
+import { startFixture } from '../server/api/http/http-fixture.ts';
+import { peopledAccess } from '../database/access/memory-access.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
+import { NEVER } from '../../src/database/commands/command.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import type { MemoryService } from '../database/service/memory-service.ts';
+import { runCli, type Ran } from './run-cli.ts';
 
 interface Node {
   readonly service: MemoryService;

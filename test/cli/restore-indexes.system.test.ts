@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { runCli, type Ran } from './run-cli.js';
+import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { runCli, type Ran } from './run-cli.ts';
 
 const { running } = await WatchedNode.shared();
 const NODE = ['--url', `http://127.0.0.1:${running.httpPort}`];

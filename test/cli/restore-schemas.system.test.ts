@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
-import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
-import { startServer } from '../integration/server-process.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { runCli, type Ran } from './run-cli.js';
+import { folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.ts';
+import { startServer } from '../integration/server-process.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { runCli, type Ran } from './run-cli.ts';
 
 const SCHEMA = '{"required":["name"]}';
 const node = await WatchedNode.shared();

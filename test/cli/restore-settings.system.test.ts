@@ -3,11 +3,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { settingsOf } from '../../src/streams/backup/backups.js';
-import { defineSetting } from '../../src/replication/cluster/settings.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { runCli } from './run-cli.js';
+import { settingsOf } from '../../src/streams/backup/backups.ts';
+import { defineSetting } from '../../src/replication/cluster/settings.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { runCli } from './run-cli.ts';
 
 const MOTTO = defineSetting<{ readonly epoch: number; readonly text: string }>({
   name: 'motto',

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import { retryingTarget } from '../../src/cli/commands/backup/retrying-target.js';
-import type { Clock } from '../../src/ports/clock.js';
-import { MemoryTarget } from '../../sim/ports/memory-target.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { retryingTarget } from '../../src/cli/commands/backup/retrying-target.ts';
+import type { Clock } from '../../src/ports/clock.ts';
+import { MemoryTarget } from '../../sim/ports/memory-target.ts';
 
 /** Reads a file of a target that fails until `backMs`. Each timer fires at once, and moves the time. */
 async function read(backMs: number, mayPass: boolean): Promise<{ found: string; said: number; tookMs: number }> {

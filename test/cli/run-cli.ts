@@ -1,5 +1,5 @@
 import { PassThrough, Readable } from 'node:stream';
-import { run } from '../../src/cli/program.js';
+import { run } from '../../src/cli/program.ts';
 
 export interface Ran {
   readonly code: number;

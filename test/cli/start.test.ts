@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { layerOf } from '../tidy/rules.js';
+import { layerOf } from '../tidy/rules.ts';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { runCli } from './run-cli.js';
+import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { runCli } from './run-cli.ts';
 
 test('a backup is verified in a node of its own, which is gone afterwards, also after an error', async (t) => {
   const directory = temporaryDirectory(t);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALL_KEYS } from '../../src/base/key-ranges.js';
-import { PastState } from '../../src/streams/backup/restore/past-state.js';
-import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
-import { writePast } from '../../src/cli/commands/backup/write-past.js';
-import { CairnClient, type BatchOperation, type BatchResult } from '../../src/client/index.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { compressor, deletion, MemoryBackup, put } from '../streams/backup/backup-fixture.js';
+import { ALL_KEYS } from '../../src/base/key-ranges.ts';
+import { PastState } from '../../src/streams/backup/restore/past-state.ts';
+import { planRestore } from '../../src/streams/backup/restore/restore-plan.ts';
+import { writePast } from '../../src/cli/commands/backup/write-past.ts';
+import { CairnClient, type BatchOperation, type BatchResult } from '../../src/client/index.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { compressor, deletion, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
 
 test('a state of several spans is written whole, to a new cluster and to one with keys', async (t) => {
   const target = new MemoryBackup()

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { startServer } from '../server/api/binary/harness.js';
-import type { CallReport } from './hostile-calls.js';
+import { startServer } from '../server/api/binary/harness.ts';
+import type { CallReport } from './hostile-calls.ts';
 
 const HOSTILE_CALLS = fileURLToPath(new URL('./hostile-calls.js', import.meta.url));
 

@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { Cluster } from '../integration/cluster-processes.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { Cluster } from '../integration/cluster-processes.ts';
 
 /** More writes than a connection sends at once. */
 const FULL_WINDOW = 2500;

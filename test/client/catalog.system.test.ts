@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { runCli } from '../cli/run-cli.js';
-import { peopledAccess } from '../database/access/memory-access.js';
-import { afterwards } from '../integration/data-directory.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { memoryIndexes } from '../server/api/http/memory-indexes.js';
-import { memorySchemas } from '../server/api/http/memory-schemas.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { WatchedNode } from '../server/node/watched-node.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { peopledAccess } from '../database/access/memory-access.ts';
+import { afterwards } from '../integration/data-directory.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { memoryIndexes } from '../server/api/http/memory-indexes.ts';
+import { memorySchemas } from '../server/api/http/memory-schemas.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 const definition = { prefix: 'orders/', fields: ['status'] };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BinaryClient } from '../../src/client/client.js';
-import type { Transaction } from '../../src/client/transactions/transaction.js';
-import { begin, everyCall, METHODS, resultOf } from './every-call.js';
-import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.js';
+import type { BinaryClient } from '../../src/client/client.ts';
+import type { Transaction } from '../../src/client/transactions/transaction.ts';
+import { begin, everyCall, METHODS, resultOf } from './every-call.ts';
+import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.ts';
 
 type Change = (argument: unknown) => void;
 

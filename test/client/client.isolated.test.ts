@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import { BinaryClient } from '../../src/client/client.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { BinaryClient } from '../../src/client/client.ts';
 import {
   AuthError,
   BatchError,
@@ -17,15 +17,15 @@ import {
   UnavailableError,
   type ClientOptions,
   type RawRangeItem,
-} from '../../src/client/index.js';
-import { encodeResponseFrame } from '../../src/encoding/codec/client-protocol.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeNetwork } from '../../src/platform/network/node-network.js';
-import { Metrics } from '../../src/server/observability/metrics.js';
-import { TcpServer } from '../../src/server/api/binary/tcp-server.js';
-import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../server/api/binary/harness.js';
-import { proxy } from './proxy.js';
+} from '../../src/client/index.ts';
+import { encodeResponseFrame } from '../../src/encoding/codec/client-protocol.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { NodeNetwork } from '../../src/platform/network/node-network.ts';
+import { Metrics } from '../../src/server/observability/metrics.ts';
+import { TcpServer } from '../../src/server/api/binary/tcp-server.ts';
+import { NodeRandom } from '../../src/platform/node-random.ts';
+import { ManualClock, startServer } from '../server/api/binary/harness.ts';
+import { proxy } from './proxy.ts';
 
 function clientFor(t: TestContext, port: number, options: Partial<ClientOptions> = {}): CairnClient {
   const client = new CairnClient({ endpoints: [`127.0.0.1:${port}`], backoffMs: 1, ...options });

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { NodeRandom } from '../../src/platform/node-random.js';
-import { startServer } from '../integration/server-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { NodeRandom } from '../../src/platform/node-random.ts';
+import { startServer } from '../integration/server-process.ts';
 
 test('clients whose generators give the same bytes, as on cloned machines, lose no write', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'cairn-clones-'));

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
-import { errorResponse, ScriptedCluster } from './scripted-cluster.js';
+import { errorResponse, ScriptedCluster } from './scripted-cluster.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 

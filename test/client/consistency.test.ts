@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import { CairnClient, ConflictError, InvalidRequestError, MirrorError } from '../../src/client/index.js';
-import type { ClientOptions } from '../../src/client/options.js';
-import type { ReadOptions } from '../../src/database/reads/scan.js';
-import { startServer } from '../server/api/binary/harness.js';
-import type { MemoryService } from '../database/service/memory-service.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { CairnClient, ConflictError, InvalidRequestError, MirrorError } from '../../src/client/index.ts';
+import type { ClientOptions } from '../../src/client/options.ts';
+import type { ReadOptions } from '../../src/database/reads/scan.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import type { MemoryService } from '../database/service/memory-service.ts';
 
 /** The revision that a stale read has demanded. */
 type Demand = number | 'linearizable';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test } from 'node:test';
-import { afterwards } from '../integration/data-directory.js';
-import { WatchedNode } from '../server/node/watched-node.js';
+import { afterwards } from '../integration/data-directory.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 

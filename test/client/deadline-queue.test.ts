@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DeadlineQueue } from '../../src/client/deadline-queue.js';
-import { ManualClock } from '../server/api/binary/harness.js';
+import { DeadlineQueue } from '../../src/client/deadline-queue.ts';
+import { ManualClock } from '../server/api/binary/harness.ts';
 
 test('each deadline passes at its own time, whichever others are removed', () => {
   const times = [1100, 1200, 1200, 1400];

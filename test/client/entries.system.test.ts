@@ -4,9 +4,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startServer } from '../integration/server-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startServer } from '../integration/server-process.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 /** Lists the exports that are not the same object in all entries, with `import` and with `require`. */
 const COMPARISON = `

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { CairnError } from '../../src/base/errors.js';
-import { atCaller, clientError, ConflictError, unavailable } from '../../src/client/errors.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { atCaller, clientError, ConflictError, unavailable } from '../../src/client/errors.ts';
 
 test('an error as JSON has its message, but neither its stack nor its cause', () => {
   assert.equal(

@@ -1,6 +1,6 @@
-import type { BinaryClient } from '../../src/client/client.js';
-import type { CallOptions } from '../../src/client/options.js';
-import type { Transaction } from '../../src/client/transactions/transaction.js';
+import type { BinaryClient } from '../../src/client/client.ts';
+import type { CallOptions } from '../../src/client/options.ts';
+import type { Transaction } from '../../src/client/transactions/transaction.ts';
 
 type Method = keyof BinaryClient;
 type Calls = { readonly [Name in Method]?: Parameters<BinaryClient[Name]> };

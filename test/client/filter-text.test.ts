@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import { filterText, updateText } from '../../src/client/filter-text.js';
+import { filterText, updateText } from '../../src/client/filter-text.ts';
 
 test('a filter keeps the digits of a bigint and of JSON text, and has a Date as put stores it', () => {
   const filter = { id: { $in: [12345678901234567891n, null] }, at: { $gt: new Date(0) }, 'a"b': true };

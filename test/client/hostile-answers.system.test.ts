@@ -5,8 +5,8 @@ import net from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Prng } from '../../sim/prng.js';
-import { PROTOCOL_MAGIC, encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.js';
+import { Prng } from '../../sim/prng.ts';
+import { PROTOCOL_MAGIC, encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.ts';
 
 const ORDINARY_CALLS = fileURLToPath(new URL('./ordinary-calls.js', import.meta.url));
 const HELLO: ResponseFields = {

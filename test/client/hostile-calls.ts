@@ -10,7 +10,7 @@ import {
   type TxnCompare,
   type TxnOperation,
   type WatchOptions,
-} from '../../src/client/index.js';
+} from '../../src/client/index.ts';
 
 // A program of its own, as a user's: `node hostile-calls.js PORT`. It calls every method with every
 // hostile argument and prints what became of each call. Whatever is thrown outside of a promise

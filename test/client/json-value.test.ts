@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { jsonBytes } from '../../src/client/json-value.js';
+import { jsonBytes } from '../../src/client/json-value.ts';
 
 test('the check of a value calls no inherited getter, as JSON.stringify calls none', () => {
   const prototype = {

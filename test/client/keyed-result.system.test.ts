@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { jsonBytes } from '../../src/client/json-value.js';
-import { WatchedNode } from '../server/node/watched-node.js';
+import { jsonBytes } from '../../src/client/json-value.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
 import { Keyv as Keyv5 } from 'keyv';
 import { Keyv as Keyv6 } from 'keyv6';
-import { CairnClient, UnavailableError } from '../../src/client/index.js';
-import { KeyvCairn } from '../../src/client/keyv.js';
-import type { RunningNode } from '../../src/main.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
+import { CairnClient, UnavailableError } from '../../src/client/index.ts';
+import { KeyvCairn } from '../../src/client/keyv.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
 
 /** What both versions have. */
 interface AnyKeyv {

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Keyv } from 'keyv';
-import { CairnClient } from '../../src/client/index.js';
-import { KeyvCairn } from '../../src/client/keyv.js';
-import type { RunningNode } from '../../src/main.js';
-import { startInProcess } from '../integration/node-in-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { KeyvCairn } from '../../src/client/keyv.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
 
 // Keyv's own test suite runs in test/install/keyv-suite.ts.
 

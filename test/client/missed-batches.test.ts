@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 test('deleteRange needs one request for the keys of an earlier batch that its snapshot has missed', async () => {
   const cluster = new ScriptedCluster({ routing: false });

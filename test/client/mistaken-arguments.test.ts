@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import { CairnClient } from '../../src/client/index.js';
-import { startServer } from '../server/api/binary/harness.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startServer } from '../server/api/binary/harness.ts';
 
 const untyped = (value: unknown): never => value as never;
 

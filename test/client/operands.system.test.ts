@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient, Filter } from '../../src/client/index.js';
-import type { Instant, Textual } from '../../src/client/options.js';
-import { WatchedNode } from '../server/node/watched-node.js';
+import type { CairnClient, Filter } from '../../src/client/index.ts';
+import type { Instant, Textual } from '../../src/client/options.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
 
 /** The project compiles without Temporal's types. package.system.test.ts checks the client's types against them. */
 declare const Temporal: Record<'PlainDate' | 'ZonedDateTime' | 'Duration', { from(text: string): Textual }> & {

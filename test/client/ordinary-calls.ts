@@ -1,4 +1,4 @@
-import { CairnClient } from '../../src/client/index.js';
+import { CairnClient } from '../../src/client/index.ts';
 
 // A program of its own, as a user's: `node ordinary-calls.js PORT`. Its calls are all right; what
 // the node answers is not. It prints how many calls settled. Whatever is thrown outside of a

@@ -5,10 +5,10 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { brokenLinks, linksOf } from '../docs/links.js';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { startServer } from '../integration/server-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { brokenLinks, linksOf } from '../docs/links.ts';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
+import { startServer } from '../integration/server-process.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 const root = projectRoot();
 const run = promisify(execFile);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient, Page } from '../../src/client/index.js';
-import { encodeQueryCursor } from '../../src/database/queries/query-cursor.js';
-import { encodeCursor } from '../../src/encoding/codec/range-cursor.js';
-import { parseQuery } from '../../src/encoding/json/query/parse-request.js';
-import { runCli } from '../cli/run-cli.js';
-import { until } from '../integration/data-directory.js';
-import { WatchedNode } from '../server/node/watched-node.js';
+import type { CairnClient, Page } from '../../src/client/index.ts';
+import { encodeQueryCursor } from '../../src/database/queries/query-cursor.ts';
+import { encodeCursor } from '../../src/encoding/codec/range-cursor.ts';
+import { parseQuery } from '../../src/encoding/json/query/parse-request.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { until } from '../integration/data-directory.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 

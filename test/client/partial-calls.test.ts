@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tryBatch } from '../../src/client/bulk.js';
-import type { BatchError, ClientError } from '../../src/client/errors.js';
-import type { ResponseFields } from '../../src/encoding/codec/client-protocol.js';
-import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.js';
+import { tryBatch } from '../../src/client/bulk.ts';
+import type { BatchError, ClientError } from '../../src/client/errors.ts';
+import type { ResponseFields } from '../../src/encoding/codec/client-protocol.ts';
+import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.ts';
 
 const FULL_PAGE = Array.from({ length: 1000 }, (_, i) => ({ key: Buffer.from(`k${1000 + i}`), revision: 5 }));
 

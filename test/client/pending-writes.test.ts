@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { prefixRange } from '../../src/base/key-ranges.js';
-import { PendingWrites } from '../../src/client/pending-writes.js';
+import { prefixRange } from '../../src/base/key-ranges.ts';
+import { PendingWrites } from '../../src/client/pending-writes.ts';
 
 const prefixesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `cart:${i}:`);
 

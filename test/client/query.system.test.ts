@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import { CairnClient, QueryError, type ClientOptions, type QueryOptions } from '../../src/client/index.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { heldQueries } from '../server/api/held-queries.js';
-import { until } from '../integration/data-directory.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { proxy } from './proxy.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { CairnClient, QueryError, type ClientOptions, type QueryOptions } from '../../src/client/index.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { heldQueries } from '../server/api/held-queries.ts';
+import { until } from '../integration/data-directory.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { proxy } from './proxy.ts';
 
 const node = await WatchedNode.shared();
 const EMPTY_PAGE = '{"items":[],"revision":1,"plan":{"index":null}}';

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { BinaryClient } from '../../src/client/client.js';
-import { AuthError, CairnClient, UnavailableError } from '../../src/client/index.js';
-import { encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.js';
-import { loadConfig } from '../../src/server/config/load.js';
-import { NodeNetwork } from '../../src/platform/network/node-network.js';
-import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../server/api/binary/harness.js';
+import { BinaryClient } from '../../src/client/client.ts';
+import { AuthError, CairnClient, UnavailableError } from '../../src/client/index.ts';
+import { encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.ts';
+import { loadConfig } from '../../src/server/config/load.ts';
+import { NodeNetwork } from '../../src/platform/network/node-network.ts';
+import { NodeRandom } from '../../src/platform/node-random.ts';
+import { ManualClock, startServer } from '../server/api/binary/harness.ts';
 
 /** A node that answers the hello so, and hears each later request. Returns its endpoint. */
 async function scriptedNode(

@@ -1,12 +1,12 @@
-import { Prng } from '../../sim/prng.js';
-import { uniform } from '../../sim/ports/delay.js';
-import { Scheduler } from '../../sim/ports/scheduler.js';
-import { SimClock } from '../../sim/ports/sim-clock.js';
-import { SimNetwork } from '../../sim/ports/sim-network.js';
-import { SimRandom } from '../../sim/ports/sim-random.js';
-import { CairnError, type ErrorCode, type ErrorExtra } from '../../src/base/errors.js';
-import { BinaryClient } from '../../src/client/client.js';
-import type { ClientOptions } from '../../src/client/options.js';
+import { Prng } from '../../sim/prng.ts';
+import { uniform } from '../../sim/ports/delay.ts';
+import { Scheduler } from '../../sim/ports/scheduler.ts';
+import { SimClock } from '../../sim/ports/sim-clock.ts';
+import { SimNetwork } from '../../sim/ports/sim-network.ts';
+import { SimRandom } from '../../sim/ports/sim-random.ts';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../src/base/errors.ts';
+import { BinaryClient } from '../../src/client/client.ts';
+import type { ClientOptions } from '../../src/client/options.ts';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
@@ -17,9 +17,9 @@ import {
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../src/encoding/codec/frame.js';
-import type { Connection } from '../../src/ports/network.js';
+} from '../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../src/encoding/codec/frame.ts';
+import type { Connection } from '../../src/ports/network.ts';
 
 const PORT = 9090;
 const NODES = ['n1', 'n2', 'n3'];

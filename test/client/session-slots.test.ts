@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimRandom } from '../../sim/ports/sim-random.js';
-import { cloneSafeRandom } from '../../src/client/clone-safe-random.js';
-import { SessionSlots } from '../../src/client/session-slots.js';
-import { randomHex } from '../../src/ports/random.js';
+import { SimRandom } from '../../sim/ports/sim-random.ts';
+import { cloneSafeRandom } from '../../src/client/clone-safe-random.ts';
+import { SessionSlots } from '../../src/client/session-slots.ts';
+import { randomHex } from '../../src/ports/random.ts';
 
 test('the first write draws the id of the session, and later writes keep that id', () => {
   let draws = 0;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
-import { bytes, RawClient } from '../server/api/binary/harness.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { proxy } from './proxy.js';
+import { bytes, RawClient } from '../server/api/binary/harness.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { proxy } from './proxy.ts';
 
 const node = await WatchedNode.shared();
 const deadlineMs = 120_000;

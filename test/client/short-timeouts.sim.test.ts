@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CallOptions } from '../../src/client/options.js';
-import { begin, everyCall, METHODS, resultOf } from './every-call.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import type { CallOptions } from '../../src/client/options.ts';
+import { begin, everyCall, METHODS, resultOf } from './every-call.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 const LIMITS = {
   signal({ clock }: ScriptedCluster, timeoutMs: number): CallOptions {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NodeSplitProgress } from '../../src/base/split-json.js';
-import { copiedPercent } from '../../src/client/management/split-text.js';
+import type { NodeSplitProgress } from '../../src/base/split-json.ts';
+import { copiedPercent } from '../../src/client/management/split-text.ts';
 
 function node(state: NodeSplitProgress['state'], copiedBytes = 0, totalBytes = 0): NodeSplitProgress {
   return { id: 'n1', state, copiedBytes, totalBytes, hasFixedCount: false };

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { errorResponse, ScriptedCluster } from './scripted-cluster.js';
+import { errorResponse, ScriptedCluster } from './scripted-cluster.ts';
 
 const DEADLINE_MS = 5000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BinaryClient } from '../../src/client/client.js';
-import { jsonResponse, ScriptedCluster } from './scripted-cluster.js';
+import type { BinaryClient } from '../../src/client/client.ts';
+import { jsonResponse, ScriptedCluster } from './scripted-cluster.ts';
 
 const options = { deadlineMs: 600 };
 

@@ -5,10 +5,10 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import vm from 'node:vm';
-import { errorMessage } from '../../src/base/error-message.js';
-import * as original from '../../src/client/index.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { errorMessage } from '../../src/base/error-message.ts';
+import * as original from '../../src/client/index.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 const require = createRequire(join(projectRoot(), 'package.json'));
 const { exports: entries } = require('./package.json') as { exports: Record<string, { require?: string }> };

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { AuthError, CairnClient, InvalidRequestError, type ClientOptions } from '../../src/client/index.js';
-import { KeyvCairn } from '../../src/client/keyv.js';
-import { cairnDriver } from '../../src/client/unstorage.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { peopledAccess, type MemoryAccess } from '../database/access/memory-access.js';
-import { startServer } from '../server/api/binary/harness.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { proxy } from './proxy.js';
+import { AuthError, CairnClient, InvalidRequestError, type ClientOptions } from '../../src/client/index.ts';
+import { KeyvCairn } from '../../src/client/keyv.ts';
+import { cairnDriver } from '../../src/client/unstorage.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { peopledAccess, type MemoryAccess } from '../database/access/memory-access.ts';
+import { startServer } from '../server/api/binary/harness.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { proxy } from './proxy.ts';
 
 type Token = Exclude<ClientOptions['token'], string | undefined>;
 

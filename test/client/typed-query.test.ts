@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { filterText } from '../../src/client/filter-text.js';
-import type { CairnClient } from '../../src/client/index.js';
-import type { Filter, QueryOptions } from '../../src/client/query-types.js';
-import type { FilterOf, QueryOf } from '../../src/client/typed-query.js';
-import { parseFilterText } from '../../src/encoding/json/filter/parse-filter.js';
+import { filterText } from '../../src/client/filter-text.ts';
+import type { CairnClient } from '../../src/client/index.ts';
+import type { Filter, QueryOptions } from '../../src/client/query-types.ts';
+import type { FilterOf, QueryOf } from '../../src/client/typed-query.ts';
+import { parseFilterText } from '../../src/encoding/json/filter/parse-filter.ts';
 
 interface Order {
   status: 'open' | 'paid';

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { updateText } from '../../src/client/filter-text.js';
-import type { CairnClient, FilterOf, UpdateOf } from '../../src/client/index.js';
-import { Update } from '../../src/encoding/json/update/update.js';
+import { updateText } from '../../src/client/filter-text.ts';
+import type { CairnClient, FilterOf, UpdateOf } from '../../src/client/index.ts';
+import { Update } from '../../src/encoding/json/update/update.ts';
 
 interface Order {
   status: 'open' | 'paid';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Call, Channel } from '../../src/client/connection/channel.js';
-import type { ClientPorts } from '../../src/client/client-ports.js';
-import type { Channels } from '../../src/client/connection/pool.js';
-import { SessionSlots } from '../../src/client/session-slots.js';
-import { UnaryCall } from '../../src/client/unary-call.js';
-import { answerNotKept } from '../../src/database/writes/idempotency/recorded-answer.js';
-import { errorToWire, PROTOCOL_MINOR } from '../../src/encoding/codec/client-protocol.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeRandom } from '../../src/platform/node-random.js';
+import type { Call, Channel } from '../../src/client/connection/channel.ts';
+import type { ClientPorts } from '../../src/client/client-ports.ts';
+import type { Channels } from '../../src/client/connection/pool.ts';
+import { SessionSlots } from '../../src/client/session-slots.ts';
+import { UnaryCall } from '../../src/client/unary-call.ts';
+import { answerNotKept } from '../../src/database/writes/idempotency/recorded-answer.ts';
+import { errorToWire, PROTOCOL_MINOR } from '../../src/encoding/codec/client-protocol.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { NodeRandom } from '../../src/platform/node-random.ts';
 
 for (const when of ['before', 'after'] as const) {
   test(`a first attempt that reports no write ${when} a retry is lost does not decide the result`, async () => {

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import { createStorage, type Driver, type Storage } from 'unstorage';
-import { CairnClient } from '../../src/client/index.js';
-import cairnDriver from '../../src/client/unstorage.js';
-import type { RunningNode } from '../../src/main.js';
-import { until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import cairnDriver from '../../src/client/unstorage.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
 
 let node: RunningNode;
 const directory = mkdtempSync(join(tmpdir(), 'cairn-unstorage-'));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient, TxnRequest, UpdateOptions } from '../../src/client/index.js';
-import { runCli, type Ran } from '../cli/run-cli.js';
-import { WatchedNode } from '../server/node/watched-node.js';
+import type { CairnClient, TxnRequest, UpdateOptions } from '../../src/client/index.ts';
+import { runCli, type Ran } from '../cli/run-cli.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 const cli = (line: string, input = ''): Promise<Ran> =>

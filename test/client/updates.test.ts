@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient, UpdateOperators } from '../../src/client/index.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import type { CairnClient, UpdateOperators } from '../../src/client/index.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 interface Room {
   title: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { startServer } from '../server/api/binary/harness.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { startServer } from '../server/api/binary/harness.ts';
 
 async function clientOf(t: TestContext): Promise<CairnClient> {
   const { server } = await startServer(t);

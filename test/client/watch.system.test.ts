@@ -6,15 +6,15 @@ import {
   InvalidRequestError,
   UnavailableError,
   type WatchEvent,
-} from '../../src/client/index.js';
-import { BinaryClient } from '../../src/client/client.js';
-import { NodeNetwork } from '../../src/platform/network/node-network.js';
-import { NodeRandom } from '../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../server/api/binary/harness.js';
-import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { proxy } from './proxy.js';
+} from '../../src/client/index.ts';
+import { BinaryClient } from '../../src/client/client.ts';
+import { NodeNetwork } from '../../src/platform/network/node-network.ts';
+import { NodeRandom } from '../../src/platform/node-random.ts';
+import { ManualClock, startServer } from '../server/api/binary/harness.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { proxy } from './proxy.ts';
 
 const node = await WatchedNode.shared();
 const WRITES = 300;

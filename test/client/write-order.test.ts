@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import type { BinaryClient } from '../../src/client/client.js';
-import { errorToWire } from '../../src/encoding/codec/client-protocol.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { BinaryClient } from '../../src/client/client.ts';
+import { errorToWire } from '../../src/encoding/codec/client-protocol.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 const WRITES: Record<string, (client: BinaryClient, key: string) => Promise<unknown>> = {
   put: (client, key) => client.put(key, 1),

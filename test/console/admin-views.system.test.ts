@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, replaceText } from './console-page.js';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, replaceText } from './console-page.ts';
 
 const SCHEMA =
   '{"required":["name"],"properties":{"age":{"maximum":12345678901234567890,"minimum":0},"tags":{"items":{"type":"string"}}}}';

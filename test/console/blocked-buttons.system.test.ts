@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { NO_BROWSER, openSharedConsole, tooWide } from './console-page.js';
+import { NO_BROWSER, openSharedConsole, tooWide } from './console-page.ts';
 
 const browser = { viewport: { width: 390, height: 844 }, hasTouch: true };
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { readConsole } from '../../src/platform/http/console-folder.js';
+import { readConsole } from '../../src/platform/http/console-folder.ts';
 
 const files = readConsole();
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { NodeStatuses } from '../../src/base/cluster-json.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-page.js';
+import type { NodeStatuses } from '../../src/base/cluster-json.ts';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-page.ts';
 
 test('killed nodes are seen, and so is their return', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected, accessibilityFindings } = await openConsole(t, { nodes: 3, view: '#/cluster' });

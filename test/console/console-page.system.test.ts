@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'node:test';
-import { until } from '../integration/data-directory.js';
-import { NO_BROWSER, openSharedConsole } from './console-page.js';
+import { until } from '../integration/data-directory.ts';
+import { NO_BROWSER, openSharedConsole } from './console-page.ts';
 
 test('the console loads from a node and shows something', { skip: NO_BROWSER }, async (t) => {
   const { page } = await openSharedConsole(t);

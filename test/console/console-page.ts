@@ -13,9 +13,9 @@ import {
   type Locator,
   type Page,
 } from 'playwright-core';
-import { missing, pathOf } from '../deploy/tool.js';
-import { Cluster, NODES } from '../integration/cluster-processes.js';
-import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
+import { missing, pathOf } from '../deploy/tool.ts';
+import { Cluster, NODES } from '../integration/cluster-processes.ts';
+import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.ts';
 
 /** What to say instead of a test, or false when there is a browser. */
 export const NO_BROWSER = missing('chromium');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { ConsolePage } from './console-page.js';
+import type { ConsolePage } from './console-page.ts';
 
 export const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 export const LANGUAGES = ['curl', 'TypeScript', 'Command line'];

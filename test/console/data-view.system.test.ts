@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Locator, Page, Route } from 'playwright-core';
-import type { Cluster } from '../integration/cluster-processes.js';
-import { until } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, openSharedConsole } from './console-page.js';
+import type { Cluster } from '../integration/cluster-processes.ts';
+import { until } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, openSharedConsole } from './console-page.ts';
 
 async function put(cluster: Cluster, key: string, value: string): Promise<number> {
   const { status, body } = await cluster.call('n1', 'PUT', `/api/v1/kv/${key}`, `{"value":${value}}`);

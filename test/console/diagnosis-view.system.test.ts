@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { NO_BROWSER, openConsole, tooWide } from './console-page.js';
+import { NO_BROWSER, openConsole, tooWide } from './console-page.ts';
 
 const KEY = 'shop:<img src=x>\u202e:1';
 const SHOWN = 'shop:<img src=x>\\u202e:1';

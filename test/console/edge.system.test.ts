@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import test from 'node:test';
-import { done, ready, secure, setUpAsIn } from '../cli/commands/mirror/secured-source.js';
-import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { NO_BROWSER, openConsoleAt, tooWide } from './console-page.js';
+import { done, ready, secure, setUpAsIn } from '../cli/commands/mirror/secured-source.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { NO_BROWSER, openConsoleAt, tooWide } from './console-page.ts';
 
 // The steps share one edge and one page, and each begins where the one before has ended.
 test('the console of an edge', { skip: NO_BROWSER }, async (t) => {

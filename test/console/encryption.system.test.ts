@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { NodeStatuses } from '../../src/base/cluster-json.js';
-import { keyIdText } from '../../src/base/key-id.js';
-import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
-import { testKey } from '../encoding/codec/test-keys.js';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import type { NodeStatuses } from '../../src/base/cluster-json.ts';
+import { keyIdText } from '../../src/base/key-id.ts';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.ts';
+import { testKey } from '../encoding/codec/test-keys.ts';
+import { NO_BROWSER, openConsole } from './console-page.ts';
 
 test("the cluster page shows each node's key, and the bytes left of a rotation", { skip: NO_BROWSER }, async (t) => {
   const id = keyIdText(testKey(1).id);

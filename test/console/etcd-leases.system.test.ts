@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
-import { LEASES_PER_PAGE } from '../../src/database/etcd/leases/lease-browser.js';
-import { changes, keyspaceNode, LEASE } from '../cli/commands/etcd/keyspace-node.js';
-import { NO_BROWSER, openConsoleAt, tooWide } from './console-page.js';
+import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.ts';
+import { LEASES_PER_PAGE } from '../../src/database/etcd/leases/lease-browser.ts';
+import { changes, keyspaceNode, LEASE } from '../cli/commands/etcd/keyspace-node.ts';
+import { NO_BROWSER, openConsoleAt, tooWide } from './console-page.ts';
 
 test('the cluster page lists etcd leases in pages, and shows their keys as text', { skip: NO_BROWSER }, async (t) => {
   const { api, cairn, client } = await keyspaceNode(t, ['--etcd-port', '0']);

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
 import { Webhook } from 'standardwebhooks';
-import { startReceiver } from '../server/api/webhook-receiver.js';
-import { NO_BROWSER, openConsole, tooWide } from './console-page.js';
+import { startReceiver } from '../server/api/webhook-receiver.ts';
+import { NO_BROWSER, openConsole, tooWide } from './console-page.ts';
 
 // The steps share one node and one page, and each begins with what those before it have made.
 test('feeds in the console', { skip: NO_BROWSER }, async (t) => {

@@ -4,9 +4,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import type { Page } from 'playwright-core';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { startReceiver } from '../server/api/webhook-receiver.js';
-import { NO_BROWSER, openConsole, openSharedConsole, replaceText, type ConsolePage } from './console-page.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { startReceiver } from '../server/api/webhook-receiver.ts';
+import { NO_BROWSER, openConsole, openSharedConsole, replaceText, type ConsolePage } from './console-page.ts';
 
 const BROWSER = { skip: NO_BROWSER };
 

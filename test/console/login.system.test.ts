@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import { NO_BROWSER, openConsole } from './console-page.ts';
 
 test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, origin, accessibilityFindings } = await openConsole(t);

@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { chromium } from 'playwright-core';
-import { missing, pathOf } from '../deploy/tool.js';
-import { read } from '../docs/pages.js';
-import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
+import { missing, pathOf } from '../deploy/tool.ts';
+import { read } from '../docs/pages.ts';
+import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
 
 /** The first example of a page of the docs in this language. */
 function example(page: string, language: string): string {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, tooWide } from './console-page.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, tooWide } from './console-page.ts';
 
 const LONG = 'customers_of_the_northern_region_and_abroad';
 

@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { scaleModel } from '../plugins/models/sample-models.js';
-import { NO_BROWSER, openConsole, tooWide } from './console-page.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { scaleModel } from '../plugins/models/sample-models.ts';
+import { NO_BROWSER, openConsole, tooWide } from './console-page.ts';
 
 const MODULES = {
   shop: `export default function shop(plugin) {

@@ -4,9 +4,9 @@ import path from 'node:path';
 import test from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import type { Locator } from 'playwright-core';
-import { until } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, replaceText, tooWide } from './console-page.js';
-import { LANGUAGES, runCopiedCode } from './copied-code.js';
+import { until } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, replaceText, tooWide } from './console-page.ts';
+import { LANGUAGES, runCopiedCode } from './copied-code.ts';
 
 const ORDERS = 250;
 /** It begins like an option, and has signs of the shell. */

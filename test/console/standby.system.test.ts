@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { keyLine, masterKey } from '../../src/encoding/codec/encryption-keys.js';
-import { done, ready, type Ports } from '../cli/commands/mirror/secured-source.js';
-import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { NO_BROWSER, openConsoleAt, tooWide } from './console-page.js';
+import { keyLine, masterKey } from '../../src/encoding/codec/encryption-keys.ts';
+import { done, ready, type Ports } from '../cli/commands/mirror/secured-source.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { NO_BROWSER, openConsoleAt, tooWide } from './console-page.ts';
 
 /** The page is as wide as a phone. */
 async function openClusterView(t: TestContext, { managementPort }: Ports): ReturnType<typeof openConsoleAt> {

@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, replaceText, tooWide } from './console-page.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, replaceText, tooWide } from './console-page.ts';
 
 const PASSWORD = 'battery staple';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { NO_BROWSER, openConsole, tooWide, type ConsolePage } from './console-page.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { NO_BROWSER, openConsole, tooWide, type ConsolePage } from './console-page.ts';
 
 const ANN = { user: 'ann', password: 'battery staple' };
 const HEALTHY = 'All 16 partitions are on this one node';

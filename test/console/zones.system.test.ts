@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { NO_BROWSER, openConsole } from './console-page.js';
+import { NO_BROWSER, openConsole } from './console-page.ts';
 
 test('zones are shown, one becomes the leader zone, and one is lost', { skip: NO_BROWSER }, async (t) => {
   const zones = { n1: 'eu', n2: 'us', n3: 'ap' };

@@ -4,11 +4,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'node:test';
 import { chromium } from 'playwright-core';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { NODES } from './deployed-cluster.js';
-import { startLoadBalancer } from './load-balancer.js';
-import { missing, pathOf } from './tool.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { NODES } from './deployed-cluster.ts';
+import { startLoadBalancer } from './load-balancer.ts';
+import { missing, pathOf } from './tool.ts';
 
 const skip = missing('chromium') || missing('nginx');
 

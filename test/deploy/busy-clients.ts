@@ -1,6 +1,6 @@
 import type { Agent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import { call, keepAliveAgent, member, type Answer } from '../integration/http-call.js';
+import { call, keepAliveAgent, member, type Answer } from '../integration/http-call.ts';
 
 /** Between two rounds of a client, so that CPU time is left for nodes that start. */
 const PAUSE_MS = 50;

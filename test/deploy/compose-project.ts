@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { localPort } from '../../bench/runner/loopback.js';
-import { afterwards, until } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import type { ContainerCommands } from './container-commands.js';
-import { NODES, type NodeName } from './deployed-cluster.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { afterwards, until } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import type { ContainerCommands } from './container-commands.ts';
+import { NODES, type NodeName } from './deployed-cluster.ts';
 
 const run = promisify(execFile);
 const REMOVE_PROJECT = fileURLToPath(new URL('remove-project.js', import.meta.url));

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { Agent } from 'node:https';
 import test from 'node:test';
-import { afterwards, until } from '../integration/data-directory.js';
-import { call, member } from '../integration/http-call.js';
-import { BusyClients } from './busy-clients.js';
-import { ComposeProject, documentedBlocks } from './compose-project.js';
-import { findContainerCommands } from './container-commands.js';
-import { NODES } from './deployed-cluster.js';
+import { afterwards, until } from '../integration/data-directory.ts';
+import { call, member } from '../integration/http-call.ts';
+import { BusyClients } from './busy-clients.ts';
+import { ComposeProject, documentedBlocks } from './compose-project.ts';
+import { findContainerCommands } from './container-commands.ts';
+import { NODES } from './deployed-cluster.ts';
 
 const PASSWORD = 'correct horse';
 

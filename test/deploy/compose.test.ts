@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { BusyClients } from './busy-clients.js';
-import { ComposeProject, documentedBlocks } from './compose-project.js';
-import { findContainerCommands } from './container-commands.js';
-import { NODES } from './deployed-cluster.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { BusyClients } from './busy-clients.ts';
+import { ComposeProject, documentedBlocks } from './compose-project.ts';
+import { findContainerCommands } from './container-commands.ts';
+import { NODES } from './deployed-cluster.ts';
 
 const CLIENTS = 16;
 

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { projectRoot } from '../tidy/source-tree.js';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 /** The commands that run compose.yaml on this machine. */
 export interface ContainerCommands {

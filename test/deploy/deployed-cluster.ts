@@ -1,12 +1,12 @@
 import { Agent } from 'node:http';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { afterwards, until } from '../integration/data-directory.js';
-import type { CertificateFolder } from '../integration/certificate-folder.js';
-import { call, type Answer } from '../integration/http-call.js';
-import { startServer, type ServerProcess } from '../integration/server-process.js';
-import type { NodeAddress } from './load-balancer.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { afterwards, until } from '../integration/data-directory.ts';
+import type { CertificateFolder } from '../integration/certificate-folder.ts';
+import { call, type Answer } from '../integration/http-call.ts';
+import { startServer, type ServerProcess } from '../integration/server-process.ts';
+import type { NodeAddress } from './load-balancer.ts';
 
 export const NODES = ['n1', 'n2', 'n3'] as const;
 export type NodeName = (typeof NODES)[number];

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localPort } from '../../bench/runner/loopback.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { bytes, RawClient } from '../server/api/binary/harness.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { callJson } from '../server/api/etcd/gateway-client.js';
-import { DeployedCluster } from './deployed-cluster.js';
-import { startPrometheus } from './prometheus.js';
-import { missing } from './tool.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { bytes, RawClient } from '../server/api/binary/harness.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { callJson } from '../server/api/etcd/gateway-client.ts';
+import { DeployedCluster } from './deployed-cluster.ts';
+import { startPrometheus } from './prometheus.ts';
+import { missing } from './tool.ts';
 
 test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, async (t) => {
   const cluster = await DeployedCluster.start(t, temporaryDirectory(t), { CAIRN_REQUEST_TIMEOUT: '3s' });

@@ -8,12 +8,12 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import test, { type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { CertificateFolder } from '../integration/certificate-folder.js';
-import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
-import { call, keepAliveAgent } from '../integration/http-call.js';
-import { NODES } from './deployed-cluster.js';
-import { startLoadBalancer, type NodeAddress } from './load-balancer.js';
-import { missing } from './tool.js';
+import { CertificateFolder } from '../integration/certificate-folder.ts';
+import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { call, keepAliveAgent } from '../integration/http-call.ts';
+import { NODES } from './deployed-cluster.ts';
+import { startLoadBalancer, type NodeAddress } from './load-balancer.ts';
+import { missing } from './tool.ts';
 
 const LONGEST_HARMLESS_STALL_MS = 3000;
 /** A shorter stall fails no check, and is less than the margin of a harmless stall. */

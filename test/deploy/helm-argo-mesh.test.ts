@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'yaml';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { CHART, render, type KubeObject } from './helm-chart.js';
-import { missing } from './tool.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { CHART, render, type KubeObject } from './helm-chart.ts';
+import { missing } from './tool.ts';
 
 const skip = missing('helm');
 

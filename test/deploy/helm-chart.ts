@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
-import { KubeApiserver } from '../../bench/runner/kube-apiserver.js';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { KubeApiserver } from '../../bench/runner/kube-apiserver.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 export interface KubeObject {
   readonly kind: string;

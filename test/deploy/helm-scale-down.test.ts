@@ -6,10 +6,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { CHART } from './helm-chart.js';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { CHART } from './helm-chart.ts';
 
 test('the hook lets pods stop only if the cluster confirms that they are not members', async (t) => {
   const home = temporaryDirectory(t);

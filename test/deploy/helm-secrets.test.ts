@@ -7,11 +7,11 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import type { KubeApiserver } from '../../bench/runner/kube-apiserver.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { CHART, CORE, helm, IMAGE, render, startApiserver, type KubeObject } from './helm-chart.js';
-import { missing } from './tool.js';
+import type { KubeApiserver } from '../../bench/runner/kube-apiserver.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { CHART, CORE, helm, IMAGE, render, startApiserver, type KubeObject } from './helm-chart.ts';
+import { missing } from './tool.ts';
 
 interface PodSpec {
   readonly containers: readonly { readonly command: readonly string[]; readonly args: readonly string[] }[];

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { CHART, helm, IMAGE, render } from './helm-chart.js';
-import { missing } from './tool.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { CHART, helm, IMAGE, render } from './helm-chart.ts';
+import { missing } from './tool.ts';
 
 interface Pod {
   readonly metadata: { readonly labels: Record<string, string>; readonly annotations: Record<string, string> };

@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import type { KubeApiserver } from '../../bench/runner/kube-apiserver.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { CHART, CORE, create, helm, IMAGE, render, startApiserver, type KubeObject } from './helm-chart.js';
-import { missing } from './tool.js';
+import type { KubeApiserver } from '../../bench/runner/kube-apiserver.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { CHART, CORE, create, helm, IMAGE, render, startApiserver, type KubeObject } from './helm-chart.ts';
+import { missing } from './tool.ts';
 
 const FEATURES =
   '--set=etcd.enabled=true,backup.target=s3://b/shop,backup.secretName=s3,backup.options={--key=plain},encryption.secretName=keys';

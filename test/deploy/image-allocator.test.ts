@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { root } from '../../bench/runner/child.js';
-import { localPort } from '../../bench/runner/loopback.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { allocatorVariables } from './image-allocator.js';
+import { root } from '../../bench/runner/child.ts';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { allocatorVariables } from './image-allocator.ts';
 
 const ON_LINUX = { skip: process.platform !== 'linux' && 'needs Linux' };
 

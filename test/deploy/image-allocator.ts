@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../bench/runner/child.js';
+import { root } from '../../bench/runner/child.ts';
 
 /** The environment variables with which a file of the repository selects and configures the allocator. */
 export function allocatorVariables(file = 'Dockerfile'): Record<string, string> {

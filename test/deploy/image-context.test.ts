@@ -4,8 +4,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 test('the image can be built from the files that .dockerignore lets through', async (t) => {
   const root = projectRoot();

@@ -15,15 +15,15 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type TestContext } from 'node:test';
 import { Worker } from 'node:worker_threads';
-import { localPort } from '../../bench/runner/loopback.js';
-import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.js';
-import { call } from '../integration/http-call.js';
-import { startServer } from '../integration/server-process.js';
-import { TRY_ELSEWHERE_HEADERS } from '../../src/server/api/http/failover.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { NODES } from './deployed-cluster.js';
-import { LOAD_BALANCERS, startLoadBalancer, type NodeAddress } from './load-balancer.js';
-import { missing, runTool } from './tool.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { call } from '../integration/http-call.ts';
+import { startServer } from '../integration/server-process.ts';
+import { TRY_ELSEWHERE_HEADERS } from '../../src/server/api/http/failover.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { NODES } from './deployed-cluster.ts';
+import { LOAD_BALANCERS, startLoadBalancer, type NodeAddress } from './load-balancer.ts';
+import { missing, runTool } from './tool.ts';
 
 const NONE = '/api/v1/kv/none';
 

@@ -2,11 +2,11 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { localPort } from '../../bench/runner/loopback.js';
-import type { CertificateFolder } from '../integration/certificate-folder.js';
-import { call } from '../integration/http-call.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { startTool } from './tool.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import type { CertificateFolder } from '../integration/certificate-folder.ts';
+import { call } from '../integration/http-call.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { startTool } from './tool.ts';
 
 export const LOAD_BALANCERS = ['haproxy', 'nginx'] as const;
 export type LoadBalancer = (typeof LOAD_BALANCERS)[number];

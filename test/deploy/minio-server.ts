@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { AwsClient } from 'aws4fetch';
-import { localPort } from '../../bench/runner/loopback.js';
-import { elementText } from '../../src/platform/backup/s3-answer.js';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { pathOf } from './tool.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { elementText } from '../../src/platform/backup/s3-answer.ts';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { pathOf } from './tool.ts';
 
 export const MINIO_KEYS = { accessKeyId: 'cairn-test', secretAccessKey: 'secret/of+the=test' };
 export const MINIO_KMS_KEY = 'cairn-key';

@@ -7,9 +7,9 @@ import { pipeline } from 'node:stream';
 import { test } from 'node:test';
 import tls from 'node:tls';
 import { connect } from '@nats-io/transport-node';
-import { SINK_TIMEOUT_MS, type NatsSpec } from '../../src/ports/sink.js';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { NatsServer } from '../platform/sinks/nats-server.js';
+import { SINK_TIMEOUT_MS, type NatsSpec } from '../../src/ports/sink.ts';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { NatsServer } from '../platform/sinks/nats-server.ts';
 import {
   failureOf,
   listen,
@@ -19,8 +19,8 @@ import {
   sendTrusting,
   SinkClock,
   UNSHOWN,
-} from '../platform/sinks/receiver.js';
-import { missing } from './tool.js';
+} from '../platform/sinks/receiver.ts';
+import { missing } from './tool.ts';
 
 const skip = missing('nats-server');
 const BODY = Buffer.from('{}');

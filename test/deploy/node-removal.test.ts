@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { obstacle, onTerminal } from '../cli/on-terminal.js';
-import { runCli } from '../cli/run-cli.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
-import { BusyClients } from './busy-clients.js';
-import { DeployedCluster } from './deployed-cluster.js';
-import { startLoadBalancer } from './load-balancer.js';
-import { missing } from './tool.js';
+import { obstacle, onTerminal } from '../cli/on-terminal.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import { BusyClients } from './busy-clients.ts';
+import { DeployedCluster } from './deployed-cluster.ts';
+import { startLoadBalancer } from './load-balancer.ts';
+import { missing } from './tool.ts';
 
 function addressOf(cluster: DeployedCluster): string {
   const { host, management } = cluster.ports.get('n1')!;

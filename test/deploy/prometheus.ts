@@ -1,11 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { localPort } from '../../bench/runner/loopback.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import type { DeployedCluster } from './deployed-cluster.js';
-import { startTool } from './tool.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import type { DeployedCluster } from './deployed-cluster.ts';
+import { startTool } from './tool.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

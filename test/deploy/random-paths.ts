@@ -4,8 +4,8 @@
 // Cairn differs from MongoDB on purpose for some pairs of a path and a value. So each question says which values it can
 // be compared on, by the rules of the guide's table.
 
-import type { Prng } from '../../sim/prng.js';
-import type { JsonObject } from './random-questions.js';
+import type { Prng } from '../../sim/prng.ts';
+import type { JsonObject } from './random-questions.ts';
 
 type Json = JsonObject[string];
 

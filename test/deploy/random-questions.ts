@@ -1,7 +1,7 @@
 // Random values, filters and sorts in the part of the language that Cairn shares with MongoDB. There
 // are few names and few scalars, so that most conditions match some values and not others.
 
-import type { Prng } from '../../sim/prng.js';
+import type { Prng } from '../../sim/prng.ts';
 
 type Json = null | boolean | number | string | Json[] | { [name: string]: Json };
 export type JsonObject = Record<string, Json>;

@@ -1,8 +1,8 @@
 // Random values and updates in the part of the language that Cairn shares with MongoDB. Most paths
 // follow the value for some steps, so that updates meet members, arrays and scalars alike.
 
-import type { Prng } from '../../sim/prng.js';
-import type { JsonObject } from './random-questions.js';
+import type { Prng } from '../../sim/prng.ts';
+import type { JsonObject } from './random-questions.ts';
 
 type Json = JsonObject[string];
 

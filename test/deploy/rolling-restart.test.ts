@@ -1,10 +1,10 @@
 import test from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { BusyClients } from './busy-clients.js';
-import { DeployedCluster } from './deployed-cluster.js';
-import { startLoadBalancer } from './load-balancer.js';
-import { restartUnderLoad } from './rolling-restart.js';
-import { missing } from './tool.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { BusyClients } from './busy-clients.ts';
+import { DeployedCluster } from './deployed-cluster.ts';
+import { startLoadBalancer } from './load-balancer.ts';
+import { restartUnderLoad } from './rolling-restart.ts';
+import { missing } from './tool.ts';
 
 const CLIENTS = 8;
 

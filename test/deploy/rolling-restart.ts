@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { BusyClients } from './busy-clients.js';
-import { NODES, type DeployedCluster } from './deployed-cluster.js';
+import type { BusyClients } from './busy-clients.ts';
+import { NODES, type DeployedCluster } from './deployed-cluster.ts';
 
 /** Restarts one node after the other, then stops the clients. Asserts that no request of theirs has failed. */
 export async function restartUnderLoad(cluster: DeployedCluster, clients: BusyClients): Promise<void> {

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { FeedJson } from '../../src/base/feed-json.js';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { NatsServer } from '../platform/sinks/nats-server.js';
-import { startReceiver } from '../platform/sinks/receiver.js';
-import { missing } from './tool.js';
+import type { FeedJson } from '../../src/base/feed-json.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { NatsServer } from '../platform/sinks/nats-server.ts';
+import { startReceiver } from '../platform/sinks/receiver.ts';
+import { missing } from './tool.ts';
 
 test('a feed delivers after the remedy in its error', { skip: missing('nats-server') }, async (t) => {
   const folder = temporaryDirectory(t);

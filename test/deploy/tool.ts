@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
-import { afterwards, until } from '../integration/data-directory.js';
+import { afterwards, until } from '../integration/data-directory.ts';
 
 /** The Debian packages with the tools that tests run; `.ci/run` installs those that are missing. */
 const PACKAGES = {

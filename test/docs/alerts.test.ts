@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { parse } from 'yaml';
-import { read, tableRows } from './pages.js';
+import { read, tableRows } from './pages.ts';
 
 interface Rules {
   readonly groups: readonly { readonly rules: readonly { alert: string; labels: { severity: string } }[] }[];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { generate, GENERATED_PAGES } from './generated.js';
-import { read } from './pages.js';
+import { generate, GENERATED_PAGES } from './generated.ts';
+import { read } from './pages.ts';
 
 for (const page of GENERATED_PAGES) {
   test(`${page} is what the code says`, async () => {

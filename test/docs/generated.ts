@@ -1,9 +1,9 @@
 // The reference pages whose tables come from the code. `npm run docs` writes them, and a test compares them.
 import assert from 'node:assert/strict';
-import type { OptionDefinition } from '../../src/server/config/option-definition.js';
-import { OPTIONS } from '../../src/server/config/options.js';
-import { describeNode } from '../surface/running-node.js';
-import { read } from './pages.js';
+import type { OptionDefinition } from '../../src/server/config/option-definition.ts';
+import { OPTIONS } from '../../src/server/config/options.ts';
+import { describeNode } from '../surface/running-node.ts';
+import { read } from './pages.ts';
 
 /** The text above this line of a page is written by hand. */
 const MARK = '<!-- `npm run docs` generates the rest of this page from the code. -->\n';

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { missing, runTool } from '../deploy/tool.js';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { startServer } from '../integration/server-process.js';
-import { read } from './pages.js';
+import { missing, runTool } from '../deploy/tool.ts';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
+import { startServer } from '../integration/server-process.ts';
+import { read } from './pages.ts';
 
 const ORIGIN_IN_GUIDE = 'http://localhost:8080';
 const EXAMPLES = [

@@ -1,79 +1,79 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { MAX_TTL_SECONDS } from '../../src/base/times.js';
-import { LOGIN_MS, MAX_TOKEN_MS } from '../../src/database/access/auth-config.js';
-import { DEFAULT_TCP_LIMITS } from '../../src/server/api/binary/limits.js';
-import { MAX_NODES, MAX_WEIGHT } from '../../src/replication/cluster/members/cluster-map.js';
-import { MAX_JSON_DEPTH } from '../../src/encoding/codec/json-scan.js';
-import { MAX_COMPARED_BYTES, MAX_READ_BYTES, MAX_PATCH_BYTES } from '../../src/database/commands/effort.js';
-import { MAX_ETCD_KEY_BYTES } from '../../src/database/commands/etcd/layout.js';
-import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../src/database/commands/etcd/leases.js';
-import { MAX_ETCD_REQUEST_BYTES } from '../../src/database/commands/etcd/spec.js';
-import { MAX_TXN_RESPONSE_BYTES } from '../../src/database/commands/etcd/txn-run.js';
-import { MAX_TXN_ACCESSES, MAX_TXN_OPERATIONS } from '../../src/database/commands/etcd/validate.js';
-import { MAX_OPEN_KEEP_ALIVES } from '../../src/database/etcd/leases/keep-alive-stream.js';
-import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../src/database/etcd/leases/lease-browser.js';
+import { MAX_TTL_SECONDS } from '../../src/base/times.ts';
+import { LOGIN_MS, MAX_TOKEN_MS } from '../../src/database/access/auth-config.ts';
+import { DEFAULT_TCP_LIMITS } from '../../src/server/api/binary/limits.ts';
+import { MAX_NODES, MAX_WEIGHT } from '../../src/replication/cluster/members/cluster-map.ts';
+import { MAX_JSON_DEPTH } from '../../src/encoding/codec/json-scan.ts';
+import { MAX_COMPARED_BYTES, MAX_READ_BYTES, MAX_PATCH_BYTES } from '../../src/database/commands/effort.ts';
+import { MAX_ETCD_KEY_BYTES } from '../../src/database/commands/etcd/layout.ts';
+import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../src/database/commands/etcd/leases.ts';
+import { MAX_ETCD_REQUEST_BYTES } from '../../src/database/commands/etcd/spec.ts';
+import { MAX_TXN_RESPONSE_BYTES } from '../../src/database/commands/etcd/txn-run.ts';
+import { MAX_TXN_ACCESSES, MAX_TXN_OPERATIONS } from '../../src/database/commands/etcd/validate.ts';
+import { MAX_OPEN_KEEP_ALIVES } from '../../src/database/etcd/leases/keep-alive-stream.ts';
+import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../src/database/etcd/leases/lease-browser.ts';
 import {
   MAX_ETCD_PAGE_BYTES,
   MAX_RANGE_RESPONSE_BYTES,
   MAX_RESPONSE_WAIT_MS,
-} from '../../src/database/etcd/range-output.js';
-import { MAX_RESPONSE_BYTES } from '../../src/database/etcd/watch/events.js';
-import { MAX_OPENING_BYTES } from '../../src/database/etcd/watch/quiet-periods.js';
-import { MAX_RANGE_WRITES } from '../../src/database/writes/writer.js';
-import { MAX_LISTS } from '../../src/database/etcd/range-counts.js';
-import { MAX_WAITING_CALLS } from '../../src/server/api/etcd/waiting-calls.js';
-import { JSON_SIZE_FACTOR } from '../../src/platform/grpc/json-splitter.js';
-import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.js';
-import { MAX_GRPC_MEMORY_WAIT_MS } from '../../src/ports/grpc.js';
+} from '../../src/database/etcd/range-output.ts';
+import { MAX_RESPONSE_BYTES } from '../../src/database/etcd/watch/events.ts';
+import { MAX_OPENING_BYTES } from '../../src/database/etcd/watch/quiet-periods.ts';
+import { MAX_RANGE_WRITES } from '../../src/database/writes/writer.ts';
+import { MAX_LISTS } from '../../src/database/etcd/range-counts.ts';
+import { MAX_WAITING_CALLS } from '../../src/server/api/etcd/waiting-calls.ts';
+import { JSON_SIZE_FACTOR } from '../../src/platform/grpc/json-splitter.ts';
+import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.ts';
+import { MAX_GRPC_MEMORY_WAIT_MS } from '../../src/ports/grpc.ts';
 import {
   MAX_BATCH_KEYS,
   MAX_INDEX_STEPS,
   MAX_RANGE_BYTES,
   MAX_RANGE_ROWS,
-} from '../../src/database/commands/write-limits.js';
-import { loadConfig } from '../../src/server/config/load.js';
-import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/streams/feeds/definition.js';
-import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/encoding/json/filter/parse-filter.js';
-import { MAX_REGEX_INSTRUCTIONS, MAX_UNICODE_CLASSES } from '../../src/encoding/json/filter/regex.js';
-import { MAX_FILTER_PARSING_STEPS } from '../../src/database/commands/filter-compare.js';
-import { MAX_WORK_STEPS } from '../../src/encoding/json/work-budget.js';
-import { MAX_PATCH_MEMBERS } from '../../src/encoding/json/merge-patch.js';
-import { MAX_PATCH_OPERATIONS } from '../../src/encoding/json/operations.js';
-import { MAX_UPDATE_PATHS } from '../../src/encoding/json/update/parse-update.js';
-import { MAX_PADDING } from '../../src/encoding/json/update/update.js';
+} from '../../src/database/commands/write-limits.ts';
+import { loadConfig } from '../../src/server/config/load.ts';
+import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/streams/feeds/definition.ts';
+import { MAX_CONDITIONS, MAX_IN_VALUES, MAX_QUERY_BYTES } from '../../src/encoding/json/filter/parse-filter.ts';
+import { MAX_REGEX_INSTRUCTIONS, MAX_UNICODE_CLASSES } from '../../src/encoding/json/filter/regex.ts';
+import { MAX_FILTER_PARSING_STEPS } from '../../src/database/commands/filter-compare.ts';
+import { MAX_WORK_STEPS } from '../../src/encoding/json/work-budget.ts';
+import { MAX_PATCH_MEMBERS } from '../../src/encoding/json/merge-patch.ts';
+import { MAX_PATCH_OPERATIONS } from '../../src/encoding/json/operations.ts';
+import { MAX_UPDATE_PATHS } from '../../src/encoding/json/update/parse-update.ts';
+import { MAX_PADDING } from '../../src/encoding/json/update/update.ts';
 import {
   MAX_COMPUTED,
   MAX_GROUP_PATHS,
   MAX_PROJECTED_PATHS,
   MAX_SORT_PATHS,
   MAX_TIMEOUT_SECONDS,
-} from '../../src/encoding/json/query/request.js';
-import { MAX_VIOLATIONS } from '../../src/encoding/json/schema/check-run.js';
-import { MAX_SCHEMA_BYTES } from '../../src/encoding/json/schema/compile.js';
-import { MAX_CONTENT_TYPE_BYTES } from '../../src/storage/lsm/record.js';
-import { MAX_USER_KEY_BYTES } from '../../src/storage/lsm/row-key.js';
-import { MAX_PLUGIN_CALLS } from '../../src/plugins/host/calls-under-way.js';
-import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugins/plugin-output.js';
-import { MAX_LINES_PER_SECOND } from '../../src/plugins/runtime/plugin-log.js';
-import { MAX_SETUP_MS } from '../../src/plugins/runtime/plugin-runtime.js';
-import { TIMINGS } from '../../src/plugins/runtime/triggers/context.js';
-import { MAX_LOADED_MODELS } from '../../src/plugins/models/runtime/lane.js';
-import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.js';
-import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
-import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
-import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.js';
-import { MAX_UNION_BRANCHES } from '../../src/database/queries/planner/unions.js';
-import { MAX_RANKED_BYTES } from '../../src/database/queries/rank.js';
-import { MAX_CONCURRENT_READS } from '../../src/database/reads/replica-reads/replica-read-server.js';
-import { MAX_CONCURRENT_STEPS } from '../../src/database/queries/step-server.js';
-import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
+} from '../../src/encoding/json/query/request.ts';
+import { MAX_VIOLATIONS } from '../../src/encoding/json/schema/check-run.ts';
+import { MAX_SCHEMA_BYTES } from '../../src/encoding/json/schema/compile.ts';
+import { MAX_CONTENT_TYPE_BYTES } from '../../src/storage/lsm/record.ts';
+import { MAX_USER_KEY_BYTES } from '../../src/storage/lsm/row-key.ts';
+import { MAX_PLUGIN_CALLS } from '../../src/plugins/host/calls-under-way.ts';
+import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugins/plugin-output.ts';
+import { MAX_LINES_PER_SECOND } from '../../src/plugins/runtime/plugin-log.ts';
+import { MAX_SETUP_MS } from '../../src/plugins/runtime/plugin-runtime.ts';
+import { TIMINGS } from '../../src/plugins/runtime/triggers/context.ts';
+import { MAX_LOADED_MODELS } from '../../src/plugins/models/runtime/lane.ts';
+import { MAX_MODEL_BYTES } from '../../src/plugins/models/store/keys.ts';
+import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.ts';
+import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.ts';
+import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.ts';
+import { MAX_UNION_BRANCHES } from '../../src/database/queries/planner/unions.ts';
+import { MAX_RANKED_BYTES } from '../../src/database/queries/rank.ts';
+import { MAX_CONCURRENT_READS } from '../../src/database/reads/replica-reads/replica-read-server.ts';
+import { MAX_CONCURRENT_STEPS } from '../../src/database/queries/step-server.ts';
+import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.ts';
 import {
   MAX_INDEX_FIELDS,
   MAX_INDEXES,
   MAX_INDEXES_OVER_KEY,
-} from '../../src/database/index-catalog/index-definitions.js';
-import { tableRows } from './pages.js';
+} from '../../src/database/index-catalog/index-definitions.ts';
+import { tableRows } from './pages.ts';
 
 const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };
 const etcdLimits = [

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import test from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { brokenLinks, linksOf } from './links.js';
-import { read } from './pages.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { brokenLinks, linksOf } from './links.ts';
+import { read } from './pages.ts';
 
 const root = projectRoot();
 const FOLDERS = ['.ci', 'bench', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'sim', 'src', 'test', 'workers'];

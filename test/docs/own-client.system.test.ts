@@ -4,14 +4,14 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { xxHash32 } from '../../src/base/hash.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { missing, runTool } from '../deploy/tool.js';
-import { CertificateFolder } from '../integration/certificate-folder.js';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { SingleNode } from '../integration/mirror-processes.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { read, tableRows } from './pages.js';
+import { xxHash32 } from '../../src/base/hash.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { missing, runTool } from '../deploy/tool.ts';
+import { CertificateFolder } from '../integration/certificate-folder.ts';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { SingleNode } from '../integration/mirror-processes.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { read, tableRows } from './pages.ts';
 
 const GUIDE = 'docs/guides/own-client.md';
 /** Debian installs its packages for this Python. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { projectRoot } from '../tidy/source-tree.js';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 /** Reads a file by its path from the root of the project. */
 export function read(file: string): string {

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { chromium, type Browser, type Page } from 'playwright-core';
-import { missing, pathOf } from '../deploy/tool.js';
-import { Cluster } from '../integration/cluster-processes.js';
-import { inParallel, TIMEOUT_MS, until } from '../integration/data-directory.js';
+import { missing, pathOf } from '../deploy/tool.ts';
+import { Cluster } from '../integration/cluster-processes.ts';
+import { inParallel, TIMEOUT_MS, until } from '../integration/data-directory.ts';
 
 /** A node takes a sample every ten seconds, and a chart needs several. */
 const LOAD_MS = 45_000;

@@ -3,10 +3,10 @@ import { execFile, spawnSync } from 'node:child_process';
 import test from 'node:test';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { read, tableRows } from './pages.js';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { read, tableRows } from './pages.ts';
 
 const PAGE = 'docs/guides/queries.md';
 const CLIENT = new URL('../../src/client/index.js', import.meta.url).href;

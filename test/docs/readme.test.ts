@@ -5,10 +5,10 @@ import test from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
-import { roundedText } from '../../bench/runner/report.js';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { read } from './pages.js';
+import { roundedText } from '../../bench/runner/report.ts';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { read } from './pages.ts';
 
 const README = read('README.md');
 const SPEED = /^## Speed\n(.*?)^## /ms.exec(README)![1]!;

@@ -3,11 +3,11 @@ import { execFile, spawnSync } from 'node:child_process';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
-import { CairnClient, type Page, type RangeItem } from '../../src/client/index.js';
-import { encodeAfter } from '../../src/encoding/codec/range-cursor.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { read } from './pages.js';
+import { CairnClient, type Page, type RangeItem } from '../../src/client/index.ts';
+import { encodeAfter } from '../../src/encoding/codec/range-cursor.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { read } from './pages.ts';
 
 const node = await WatchedNode.shared();
 await node.split(16);

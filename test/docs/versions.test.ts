@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
-import { PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../src/encoding/codec/client-protocol.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { read } from './pages.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.ts';
+import { PROTOCOL_MAJOR, PROTOCOL_MINOR } from '../../src/encoding/codec/client-protocol.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { read } from './pages.ts';
 
 /** These precede a version that a user builds or installs. Sentences about earlier releases have none of them. */
 const PREFIXES = [

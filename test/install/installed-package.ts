@@ -5,10 +5,10 @@ import path from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { startServer } from '../integration/server-process.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
+import { startServer } from '../integration/server-process.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 const run = promisify(execFile);
 

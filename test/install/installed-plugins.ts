@@ -4,10 +4,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { FailedStartError, startServer } from '../integration/server-process.js';
-import { identityModel } from '../plugins/models/sample-models.js';
-import { compile } from './installed-package.js';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { FailedStartError, startServer } from '../integration/server-process.ts';
+import { identityModel } from '../plugins/models/sample-models.ts';
+import { compile } from './installed-package.ts';
 
 const PLUGIN = `
   import { ConflictError, type Change, type PluginSetup } from 'cairn-kv/plugin';

@@ -4,9 +4,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
 
 const run = promisify(execFile);
 /**

@@ -7,14 +7,14 @@ import os from 'node:os';
 import path from 'node:path';
 import { after, describe, test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { checkInstalled } from './installed-package.js';
-import { checkModels, checkTypedPlugin } from './installed-plugins.js';
-import { runKeyvSuite } from './keyv-suite.js';
-import { startLockedRegistry } from './locked-registry.js';
-import { checkWithPnpm } from './pnpm.js';
-import { commitSnapshot, hasGit } from './snapshot.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { checkInstalled } from './installed-package.ts';
+import { checkModels, checkTypedPlugin } from './installed-plugins.ts';
+import { runKeyvSuite } from './keyv-suite.ts';
+import { startLockedRegistry } from './locked-registry.ts';
+import { checkWithPnpm } from './pnpm.ts';
+import { commitSnapshot, hasGit } from './snapshot.ts';
 
 /** It ends an npm that hangs. */
 const LIMIT_MS = 1_200_000;

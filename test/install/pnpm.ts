@@ -4,12 +4,12 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { Cluster, NODES } from '../integration/cluster-processes.js';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
-import { member } from '../integration/http-call.js';
-import { startServer } from '../integration/server-process.js';
-import { enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { base64, callJson } from '../server/api/etcd/gateway-client.js';
+import { Cluster, NODES } from '../integration/cluster-processes.ts';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
+import { member } from '../integration/http-call.ts';
+import { startServer } from '../integration/server-process.ts';
+import { enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { base64, callJson } from '../server/api/etcd/gateway-client.ts';
 
 const PNPM = 'pnpm@10.18.0';
 const run = promisify(execFile);

@@ -3,14 +3,14 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { LogLines } from '../server/api/log-lines.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { refusal, startInProcess } from './node-in-process.js';
-import { keyOfEachPartition } from './partition-keys.js';
-import { startServer } from './server-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { LogLines } from '../server/api/log-lines.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { refusal, startInProcess } from './node-in-process.ts';
+import { keyOfEachPartition } from './partition-keys.ts';
+import { startServer } from './server-process.ts';
 
 const PASSWORD = 'correct horse battery';
 

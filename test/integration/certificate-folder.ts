@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { Agent } from 'node:https';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { runCli } from '../cli/run-cli.js';
-import { NODES } from './cluster-processes.js';
-import { temporaryDirectory } from './data-directory.js';
+import { runCli } from '../cli/run-cli.ts';
+import { NODES } from './cluster-processes.ts';
+import { temporaryDirectory } from './data-directory.ts';
 
 /** What `cairn cert` writes. */
 export class CertificateFolder {

@@ -8,11 +8,11 @@ import {
   makeNodeCertificate,
   makeUserCertificate,
   type KeyAndCertificate,
-} from '../../src/cli/commands/admin/make-certificate.js';
-import { AuthError, CairnClient, type ClientOptions } from '../../src/client/index.js';
-import { runCli } from '../cli/run-cli.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { temporaryDirectory } from './data-directory.js';
+} from '../../src/cli/commands/admin/make-certificate.ts';
+import { AuthError, CairnClient, type ClientOptions } from '../../src/client/index.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { temporaryDirectory } from './data-directory.ts';
 
 const HOUR = 1 / 24;
 

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { cairnDriver } from '../../src/client/unstorage.js';
-import { runCli } from '../cli/run-cli.js';
-import { cairn, done } from '../cli/commands/mirror/secured-source.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { startServer } from './server-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { cairnDriver } from '../../src/client/unstorage.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { cairn, done } from '../cli/commands/mirror/secured-source.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { startServer } from './server-process.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
-import { member } from './http-call.js';
-import { keyOfEachPartition } from './partition-keys.js';
-import { compilePreload, preloadObstacle, SHIFTED_CLOCK_SOURCE } from './preload.js';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory } from './data-directory.ts';
+import { member } from './http-call.ts';
+import { keyOfEachPartition } from './partition-keys.ts';
+import { compilePreload, preloadObstacle, SHIFTED_CLOCK_SOURCE } from './preload.ts';
 
 const DAY_SECONDS = 86_400;
 /** As in src/replication/groups/revision-clock.ts. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import { test } from 'node:test';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory } from './data-directory.ts';
 
 test('Rule copies-never-mix: copies of two directories run beside the original as a separate cluster', async (t) => {
   const original = await Cluster.start(temporaryDirectory(t), { partitions: 2 });

@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { CAIRN, failingServer, FREE_PORTS, startServer } from './server-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { CAIRN, failingServer, FREE_PORTS, startServer } from './server-process.ts';
 
 async function discovering(): Promise<(number: number, count: number) => string[]> {
   const loopback = await Loopback.claim();

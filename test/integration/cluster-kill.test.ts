@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { test } from 'node:test';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { failingServer } from './server-process.js';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { failingServer } from './server-process.ts';
 
 const ROUNDS = Number(process.env['CAIRN_CLUSTER_KILL_ROUNDS'] ?? 4);
 const WRITERS = 6;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterStatus } from '../../src/base/cluster-json.js';
-import { CairnClient, type HeldLock } from '../../src/client/index.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import type { ClusterStatus } from '../../src/base/cluster-json.ts';
+import { CairnClient, type HeldLock } from '../../src/client/index.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 /** So long that nobody looks at the lock again by itself: only the watch tells that it is free. */
 const HOURS = { ttlSeconds: 36_000 };

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { afterwards, inParallel, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { type Answer, call, keepAliveAgent, member } from './http-call.js';
-import { FailedStartError, startServer, type ServerProcess } from './server-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { afterwards, inParallel, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { type Answer, call, keepAliveAgent, member } from './http-call.ts';
+import { FailedStartError, startServer, type ServerProcess } from './server-process.ts';
 
 const KEYS = 100;
 const AT_ONCE = 10;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterStatus } from '../../src/base/cluster-json.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
+import type { ClusterStatus } from '../../src/base/cluster-json.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.ts';
 
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
 /** Keys that fall into all partitions, in their order. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import type { Agent } from 'node:http';
 import { join } from 'node:path';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { TIMEOUT_MS } from './data-directory.js';
-import { call, keepAliveAgent } from './http-call.js';
-import { keyOfEachPartition } from './partition-keys.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { TIMEOUT_MS } from './data-directory.ts';
+import { call, keepAliveAgent } from './http-call.ts';
+import { keyOfEachPartition } from './partition-keys.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 export const NODES = ['n1', 'n2', 'n3'];
 

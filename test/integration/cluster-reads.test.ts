@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.ts';
 
 const REQUEST_TIMEOUT_MS = 6_000;
 /** Keys that fall into all partitions. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { request } from 'node:http';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 /** Keys that fall into all partitions. With three digits they are in the order of their numbers. */
 const KEYS = Array.from({ length: 200 }, (_, i) => `item:${String(i).padStart(3, '0')}`);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { runCli } from '../cli/run-cli.js';
-import { CertificateFolder } from './certificate-folder.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { failingServer } from './server-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { CertificateFolder } from './certificate-folder.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { failingServer } from './server-process.ts';
 
 const PAUSE_MS = 20;
 

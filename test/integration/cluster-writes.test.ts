@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
-import { member } from './http-call.js';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory } from './data-directory.ts';
+import { member } from './http-call.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key:${i}`);
 

@@ -14,15 +14,15 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import { Prng } from '../../sim/prng.js';
-import type { RunningNode } from '../../src/main.js';
-import { parseFooter } from '../../src/storage/lsm/table/footer.js';
-import { FOOTER_BYTES } from '../../src/storage/lsm/table/format.js';
-import { inParallel, put, SMALL, valueOf } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { startInProcess } from './node-in-process.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { Prng } from '../../sim/prng.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { parseFooter } from '../../src/storage/lsm/table/footer.ts';
+import { FOOTER_BYTES } from '../../src/storage/lsm/table/format.ts';
+import { inParallel, put, SMALL, valueOf } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { startInProcess } from './node-in-process.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 /** Random single flips and cuts over all files, beside the chosen ones; many for the long run. */
 const RANDOM_DAMAGES = Number(process.env['CAIRN_TEST_SEEDS'] ?? 4);

@@ -17,11 +17,11 @@ import {
   wire,
   type RequestFields,
   type ResponseFields,
-} from '../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../src/encoding/codec/frame.js';
-import { connect as connectEtcd, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+} from '../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../src/encoding/codec/frame.ts';
+import { connect as connectEtcd, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const key = Buffer.from('a');
 const STALE_GET = '/api/v1/kv/a?consistency=stale';

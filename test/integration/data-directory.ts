@@ -5,8 +5,8 @@ import type { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { crc32c } from '../../src/encoding/codec/crc32c.js';
-import { call, type Answer } from './http-call.js';
+import { crc32c } from '../../src/encoding/codec/crc32c.ts';
+import { call, type Answer } from './http-call.ts';
 
 /**
  * Small files, so that a few thousand writes make tables of several levels and the disk is not

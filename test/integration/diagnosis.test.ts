@@ -3,14 +3,14 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { ClusterSlowRequests, DiskUsageJson, LoadJson, SizesJson } from '../../src/base/diagnosis-json.js';
-import { CairnClient, ConflictError } from '../../src/client/index.js';
-import { runCli } from '../cli/run-cli.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import type { ClusterSlowRequests, DiskUsageJson, LoadJson, SizesJson } from '../../src/base/diagnosis-json.ts';
+import { CairnClient, ConflictError } from '../../src/client/index.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 const JSON_TYPE = { 'Content-Type': 'application/json' };
 

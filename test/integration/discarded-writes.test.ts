@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { PartitionEntry } from '../../src/base/cluster-json.js';
-import { CairnClient } from '../../src/client/index.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import type { PartitionEntry } from '../../src/base/cluster-json.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const LARGE = 'x'.repeat(100_000);
 

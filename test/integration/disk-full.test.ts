@@ -3,9 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { afterwards, inParallel, SMALL, temporaryDirectory, until, valueOf } from './data-directory.js';
-import { type Answer, call, keepAliveAgent, member } from './http-call.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { afterwards, inParallel, SMALL, temporaryDirectory, until, valueOf } from './data-directory.ts';
+import { type Answer, call, keepAliveAgent, member } from './http-call.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 const VALUE_BYTES = 50_000;
 const WRITERS = 8;

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CairnClient, type WatchOptions } from '../../src/client/index.js';
-import { CertificateFolder } from './certificate-folder.js';
-import { inParallel, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
-import { member, type Answer } from './http-call.js';
-import { SingleNode, startSourceAndEdge } from './mirror-processes.js';
+import { CairnClient, type WatchOptions } from '../../src/client/index.ts';
+import { CertificateFolder } from './certificate-folder.ts';
+import { inParallel, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.ts';
+import { member, type Answer } from './http-call.ts';
+import { SingleNode, startSourceAndEdge } from './mirror-processes.ts';
 
 const STALE = 'consistency=stale';
 

@@ -3,13 +3,13 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import type { EncryptionStatus } from '../../src/base/encryption-status.js';
-import { runCli } from '../cli/run-cli.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, inParallel, listing, temporaryDirectory, until, valueOf } from './data-directory.js';
-import { member } from './http-call.js';
-import { failingServer } from './server-process.js';
+import type { EncryptionStatus } from '../../src/base/encryption-status.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { BUCKET, CREDENTIALS, REGION, S3Server } from '../platform/backup/s3-server.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, inParallel, listing, temporaryDirectory, until, valueOf } from './data-directory.ts';
+import { member } from './http-call.ts';
+import { failingServer } from './server-process.ts';
 
 /** LZ4 leaves the first one in each block as it is. */
 const MARKS = { key: 'QzXwJyKv', value: 'HgFbDcMn', user: 'tpslrauo', secret: CREDENTIALS.secretAccessKey };

@@ -11,19 +11,19 @@ import {
   makeNodeCertificate,
   makeUserCertificate,
   type KeyAndCertificate,
-} from '../../src/cli/commands/admin/make-certificate.js';
-import { AuthError, CairnClient } from '../../src/client/index.js';
-import { GRPC_CODES as CODES } from '../../src/ports/grpc.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { base64, callJson } from '../server/api/etcd/gateway-client.js';
-import type { EtcdClient, EtcdStream } from '../../bench/runner/etcd-client.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { CertificateFolder } from './certificate-folder.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
-import { makeForeignClient } from './public-authority.js';
-import { startServer } from './server-process.js';
+} from '../../src/cli/commands/admin/make-certificate.ts';
+import { AuthError, CairnClient } from '../../src/client/index.ts';
+import { GRPC_CODES as CODES } from '../../src/ports/grpc.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { base64, callJson } from '../server/api/etcd/gateway-client.ts';
+import type { EtcdClient, EtcdStream } from '../../bench/runner/etcd-client.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { CertificateFolder } from './certificate-folder.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
+import { makeForeignClient } from './public-authority.ts';
+import { startServer } from './server-process.ts';
 
 const key = Buffer.from('/ann/1');
 const NO_USER = { code: CODES.invalidArgument, message: 'etcdserver: user name is empty' };

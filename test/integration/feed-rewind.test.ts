@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { gunzipSync } from 'node:zlib';
-import type { FeedJson } from '../../src/base/feed-json.js';
-import { read } from '../docs/pages.js';
-import { startReceiver } from '../platform/sinks/receiver.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import type { FeedJson } from '../../src/base/feed-json.ts';
+import { read } from '../docs/pages.ts';
+import { startReceiver } from '../platform/sinks/receiver.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 test('Rule feeds-notice-a-rewind: files and the receiver of the guide stop a feed whose data went back', async (t) => {
   const handled: string[] = [];

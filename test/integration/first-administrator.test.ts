@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import type { RunningNode } from '../../src/main.js';
-import { readPasswordFile } from '../../src/platform/secrets/password-file.js';
-import { runCli } from '../cli/run-cli.js';
-import { CertificateFolder } from './certificate-folder.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { refusal, startInProcess } from './node-in-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { readPasswordFile } from '../../src/platform/secrets/password-file.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { CertificateFolder } from './certificate-folder.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { refusal, startInProcess } from './node-in-process.ts';
 
 const PASSWORD = 'correct horse';
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { IssuerKey, startJwksServer } from '../database/access/jwks-server.js';
-import { AUDIENCE, ISSUER } from '../database/access/strange-tokens.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { IssuerKey, startJwksServer } from '../database/access/jwks-server.ts';
+import { AUDIENCE, ISSUER } from '../database/access/strange-tokens.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const NAMES = ['n1', 'n2'];
 const KEYS = Array.from({ length: 16 }, (_, i) => `orders/${i}`);

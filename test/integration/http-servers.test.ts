@@ -7,10 +7,10 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { CairnClient } from '../../src/client/index.js';
-import { afterwards, put, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { call } from './http-call.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { afterwards, put, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { call } from './http-call.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const DESCRIPTORS = 256;

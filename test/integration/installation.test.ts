@@ -6,10 +6,10 @@ import modules from 'node:module';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../src/client/index.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
-import { FailedStartError, startServer, type ServerProcess } from './server-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { afterwards, temporaryDirectory } from './data-directory.ts';
+import { FailedStartError, startServer, type ServerProcess } from './server-process.ts';
 
 const COMMAND = 'dist/src/cli/cairn.js';
 /** The packages with the native libraries that threads load. */

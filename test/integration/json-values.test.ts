@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
-import { CairnClient } from '../../src/client/index.js';
-import { changes, keyspaceNode } from '../cli/commands/etcd/keyspace-node.js';
-import { runCli } from '../cli/run-cli.js';
-import { folderOf, MemoryBackup } from '../streams/backup/backup-fixture.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { SingleNode } from './mirror-processes.js';
+import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { changes, keyspaceNode } from '../cli/commands/etcd/keyspace-node.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { folderOf, MemoryBackup } from '../streams/backup/backup-fixture.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { SingleNode } from './mirror-processes.ts';
 
 const CHARSET = 'Application/JSON; charset=utf-8';
 const TEXTS = ['{"n":1}\n', ' \t{\r\n  "n": 1\r\n}\r\n', '{\n\t"n": 1\n}'];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { Agent } from 'node:http';
 import { test } from 'node:test';
-import { SEVERAL_PARTITIONS, temporaryDirectory } from './data-directory.js';
-import { call, keepAliveAgent } from './http-call.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { SEVERAL_PARTITIONS, temporaryDirectory } from './data-directory.ts';
+import { call, keepAliveAgent } from './http-call.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 /** 200 for the long run. */
 const ROUNDS = Number(process.env['CAIRN_KILL_ROUNDS'] ?? 8);

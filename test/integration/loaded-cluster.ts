@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import type { EtcdClient } from '../../bench/runner/etcd-client.js';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { SILENT_LOGGER, type Logger } from '../../src/base/logger.js';
-import { CairnClient } from '../../src/client/index.js';
-import type { RunningNode } from '../../src/main.js';
-import { connect } from '../server/api/etcd/etcd-node.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { call, keepAliveAgent, member, type Answer } from './http-call.js';
-import { startInProcess } from './node-in-process.js';
+import type { EtcdClient } from '../../bench/runner/etcd-client.ts';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { SILENT_LOGGER, type Logger } from '../../src/base/logger.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { connect } from '../server/api/etcd/etcd-node.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { call, keepAliveAgent, member, type Answer } from './http-call.ts';
+import { startInProcess } from './node-in-process.ts';
 
 const PASSWORD = 'correct horse';
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { compilePreload, FAILING_LOG_SOURCE, preloadObstacle } from './preload.js';
-import { startServer } from './server-process.js';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { compilePreload, FAILING_LOG_SOURCE, preloadObstacle } from './preload.ts';
+import { startServer } from './server-process.ts';
 
 const WRITERS = 8;
 const obstacle = preloadObstacle();

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tryBatch } from '../../src/client/bulk.js';
-import { CairnClient } from '../../src/client/index.js';
-import { afterwards, SEVERAL_PARTITIONS, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import { tryBatch } from '../../src/client/bulk.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { afterwards, SEVERAL_PARTITIONS, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 /** They fill more than one memtable, and are more than the main thread reads itself. */
 const KEYS = Array.from({ length: 6000 }, (_, i) => `item:${10_000 + i}`);

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { runCli } from '../cli/run-cli.js';
-import { CertificateFolder } from './certificate-folder.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
-import { startServer, type FailedStartError, type ServerProcess } from './server-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { CertificateFolder } from './certificate-folder.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
+import { startServer, type FailedStartError, type ServerProcess } from './server-process.ts';
 
 test('with TLS and users, the first node stops after the loss of its disk, and its steps let it join again', async (t) => {
   const folder = temporaryDirectory(t);

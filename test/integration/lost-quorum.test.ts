@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.js';
-import { member } from './http-call.js';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, inParallel, temporaryDirectory, until } from './data-directory.ts';
+import { member } from './http-call.ts';
 
 /** Keys that fall into all partitions. */
 const KEYS = Array.from({ length: 100 }, (_, i) => `key:${i}`);

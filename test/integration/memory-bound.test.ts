@@ -4,10 +4,10 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { encodeRequestFrame, PROTOCOL_MAGIC } from '../../src/encoding/codec/client-protocol.js';
-import { inParallel, put, SMALL, until, valueOf } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { encodeRequestFrame, PROTOCOL_MAGIC } from '../../src/encoding/codec/client-protocol.ts';
+import { inParallel, put, SMALL, until, valueOf } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 const KEYS = 1500;
 const VALUE_BYTES = 20_000;

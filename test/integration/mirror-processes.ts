@@ -1,9 +1,9 @@
 import { Agent } from 'node:http';
 import type { TestContext } from 'node:test';
-import { FarLink } from '../../bench/runner/far-link.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { call, type Answer } from './http-call.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { FarLink } from '../../bench/runner/far-link.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { call, type Answer } from './http-call.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 /** A real node that is killed when its test ends. It keeps its data over a restart, but not its ports. */
 export class SingleNode {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { CairnError } from '../../src/base/errors.js';
-import { SILENT_LOGGER, type Logger } from '../../src/base/logger.js';
-import { LARGE_MACHINE, type Machine } from '../../src/server/config/default-sizes.js';
-import { loadConfig } from '../../src/server/config/load.js';
-import { startNode, type RunningNode } from '../../src/main.js';
-import { CHEAP_START, FREE_PORTS } from './server-process.js';
+import { CairnError } from '../../src/base/errors.ts';
+import { SILENT_LOGGER, type Logger } from '../../src/base/logger.ts';
+import { LARGE_MACHINE, type Machine } from '../../src/server/config/default-sizes.ts';
+import { loadConfig } from '../../src/server/config/load.ts';
+import { startNode, type RunningNode } from '../../src/main.ts';
+import { CHEAP_START, FREE_PORTS } from './server-process.ts';
 
 /**
  * Starts a node with real files and free ports in the process of the test. It takes a third of the CPU

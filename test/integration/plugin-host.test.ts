@@ -4,9 +4,9 @@ import { get } from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import test from 'node:test';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { failingServer, startServer } from './server-process.js';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { failingServer, startServer } from './server-process.ts';
 
 const SOURCE = `export default async function (plugin) {
   await plugin.cairn.put('setup', plugin.name);

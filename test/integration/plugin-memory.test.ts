@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { startPluginNode } from '../plugins/runtime/start-plugin-node.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { startPluginNode } from '../plugins/runtime/start-plugin-node.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const SMALL_MACHINE = `require('node:os').totalmem = () => 512 << 20; require('node:module').syncBuiltinESMExports();`;
 const PLUGIN = `const kept = [];

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fetchNode } from '../../src/cli/connect/fetch-node.js';
-import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugins/runtime/start-plugin-node.js';
-import { CertificateFolder } from './certificate-folder.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { fetchNode } from '../../src/cli/connect/fetch-node.ts';
+import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugins/runtime/start-plugin-node.ts';
+import { CertificateFolder } from './certificate-folder.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const FEW_PARTITIONS = ['--partitions', '4'];
 

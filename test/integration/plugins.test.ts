@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { PluginJson } from '../../src/base/plugin-json.js';
-import { listProcesses } from '../../src/platform/child-processes/process-list.js';
-import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugins/runtime/start-plugin-node.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import type { PluginJson } from '../../src/base/plugin-json.ts';
+import { listProcesses } from '../../src/platform/child-processes/process-list.ts';
+import { startPluginNode, type PluginAnswer, type PluginNode } from '../plugins/runtime/start-plugin-node.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const FLAGS = ['--partitions', '4', '--request-timeout', '60s'];
 

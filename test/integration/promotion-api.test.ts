@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MirrorStatusJson } from '../../src/base/mirror-json.js';
-import type { PromotionJson } from '../../src/base/promotion-json.js';
-import type { Answer } from './http-call.js';
-import { startSourceAndEdge } from './mirror-processes.js';
+import type { MirrorStatusJson } from '../../src/base/mirror-json.ts';
+import type { PromotionJson } from '../../src/base/promotion-json.ts';
+import type { Answer } from './http-call.ts';
+import { startSourceAndEdge } from './mirror-processes.ts';
 
 const PROMOTE = '/api/v1/mirror/promote';
 

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tryBatch } from '../../src/client/bulk.js';
-import { Prng } from '../../sim/prng.js';
-import { REVISIONS_PER_MS } from '../../src/base/times.js';
+import { tryBatch } from '../../src/client/bulk.ts';
+import { Prng } from '../../sim/prng.ts';
+import { REVISIONS_PER_MS } from '../../src/base/times.ts';
 import {
   ConflictError,
   CairnClient,
   type BatchOperation,
   type Transaction,
   type TransactionRangeOptions,
-} from '../../src/client/index.js';
-import { runCli } from '../cli/run-cli.js';
-import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { WatchedNode } from '../server/node/watched-node.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+} from '../../src/client/index.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { WatchedNode } from '../server/node/watched-node.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 const node = await WatchedNode.shared();
 

@@ -6,11 +6,11 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
-import { FolderTarget } from '../../src/platform/backup/folder-target.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { afterwards, put, temporaryDirectory, until, valueOf } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { CAIRN, startServer, type ServerProcess } from './server-process.js';
+import { FolderTarget } from '../../src/platform/backup/folder-target.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { afterwards, put, temporaryDirectory, until, valueOf } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { CAIRN, startServer, type ServerProcess } from './server-process.ts';
 
 const NOBODY = 65534;
 const AS_NOBODY = {

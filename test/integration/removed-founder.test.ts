@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { runCli } from '../cli/run-cli.js';
-import { Cluster } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { startServer } from './server-process.js';
+import { runCli } from '../cli/run-cli.ts';
+import { Cluster } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { startServer } from './server-process.ts';
 
 test('an emptied founder that has started with --cluster joins, but only after its removal', async (t) => {
   const cluster = await Cluster.start(temporaryDirectory(t), { partitions: 2 });

@@ -4,13 +4,13 @@ import { writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { RunningNode } from '../../src/main.js';
-import { garbageCollector } from '../../src/platform/process/garbage-collector.js';
-import { GRPC_CODES } from '../../src/ports/grpc.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { LoadedCluster } from './loaded-cluster.js';
-import { refusal, startInProcess } from './node-in-process.js';
+import type { RunningNode } from '../../src/main.ts';
+import { garbageCollector } from '../../src/platform/process/garbage-collector.ts';
+import { GRPC_CODES } from '../../src/ports/grpc.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { LoadedCluster } from './loaded-cluster.ts';
+import { refusal, startInProcess } from './node-in-process.ts';
 
 const PLUGIN = `
 export default function ({ route }) {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { CairnClient } from '../../src/client/index.js';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { SingleNode } from './mirror-processes.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { SingleNode } from './mirror-processes.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 async function requestCount(server: ServerProcess, kind: string): Promise<number> {
   const metrics = await (await fetch(`http://${server.host}:${server.managementPort}/metrics`)).text();

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { SILENT_LOGGER, type LogFields } from '../../src/base/logger.js';
-import { CairnClient } from '../../src/client/index.js';
-import { runCli, type Ran } from '../cli/run-cli.js';
-import { GuardedNode } from '../server/node/guarded-node.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { startSourceAndEdge } from './mirror-processes.js';
-import { startInProcess } from './node-in-process.js';
+import { SILENT_LOGGER, type LogFields } from '../../src/base/logger.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { runCli, type Ran } from '../cli/run-cli.ts';
+import { GuardedNode } from '../server/node/guarded-node.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { startSourceAndEdge } from './mirror-processes.ts';
+import { startInProcess } from './node-in-process.ts';
 
 function schemaWith(...names: string[]): object {
   return { additionalProperties: false, properties: Object.fromEntries(names.map((name) => [name, true])) };

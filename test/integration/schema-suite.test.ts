@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups } from '../encoding/json/schema/suite.js';
-import { temporaryDirectory } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups } from '../encoding/json/schema/suite.ts';
+import { temporaryDirectory } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 const HEADERS = { 'Content-Type': 'application/json' };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { afterwards, SMALL, temporaryDirectory } from './data-directory.js';
-import { startServer } from './server-process.js';
+import { afterwards, SMALL, temporaryDirectory } from './data-directory.ts';
+import { startServer } from './server-process.ts';
 
 const hasCurl = spawnSync('curl', ['--version']).status === 0;
 

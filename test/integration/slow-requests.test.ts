@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import { LogLines } from '../server/api/log-lines.js';
-import { afterwards, SMALL, temporaryDirectory } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { LogLines } from '../server/api/log-lines.ts';
+import { afterwards, SMALL, temporaryDirectory } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 /** No machine writes so many keys within a millisecond. */
 const KEYS = Array.from({ length: 5000 }, (_, i) => `secret:${i}`);

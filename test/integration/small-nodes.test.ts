@@ -5,16 +5,16 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { localPort } from '../../bench/runner/loopback.js';
-import type { CairnError } from '../../src/base/errors.js';
-import { SILENT_LOGGER } from '../../src/base/logger.js';
-import type { Outcome } from '../../src/database/commands/command.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { plainPut } from '../../src/database/commands/put.js';
-import type { RunningNode } from '../../src/main.js';
-import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import { localPort } from '../../bench/runner/loopback.ts';
+import type { CairnError } from '../../src/base/errors.ts';
+import { SILENT_LOGGER } from '../../src/base/logger.ts';
+import type { Outcome } from '../../src/database/commands/command.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { plainPut } from '../../src/database/commands/put.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 const MIB = 1 << 20;
 

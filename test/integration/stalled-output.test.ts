@@ -5,9 +5,9 @@ import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { missing } from '../deploy/tool.js';
-import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { FREE_PORTS } from './server-process.js';
+import { missing } from '../deploy/tool.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { FREE_PORTS } from './server-process.ts';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const skip = process.platform === 'linux' ? (missing('script') ?? false) : 'this test needs the `script` of Linux';

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Loopback } from '../../bench/runner/loopback.js';
-import { Prng } from '../../sim/prng.js';
-import { Pair } from '../chaos/standby/pair.js';
-import { Region } from '../chaos/standby/region.js';
-import { setUp } from '../chaos/standby/settings.js';
-import { Tellers } from '../chaos/standby/tellers.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
-import { startServer, type ServerProcess } from './server-process.js';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import { Prng } from '../../sim/prng.ts';
+import { Pair } from '../chaos/standby/pair.ts';
+import { Region } from '../chaos/standby/region.ts';
+import { setUp } from '../chaos/standby/settings.ts';
+import { Tellers } from '../chaos/standby/tellers.ts';
+import { afterwards, temporaryDirectory } from './data-directory.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 // `Pair` checks the total, the acknowledged transfers, users, tokens, the schema and the index after
 // each switch. `npm run chaos -- --standby` takes the same steps with clusters of three.

@@ -5,13 +5,13 @@ import { Agent } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
-import { crc32c } from '../../src/encoding/codec/crc32c.js';
-import { RECORDS_START } from '../../src/storage/engine/manifest/format.js';
-import { afterwards, inParallel, listing, put, SMALL, temporaryDirectory, until, valueOf } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { refusal, startInProcess } from './node-in-process.js';
-import { failingServer, startServer, type FailedStart } from './server-process.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.ts';
+import { crc32c } from '../../src/encoding/codec/crc32c.ts';
+import { RECORDS_START } from '../../src/storage/engine/manifest/format.ts';
+import { afterwards, inParallel, listing, put, SMALL, temporaryDirectory, until, valueOf } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { refusal, startInProcess } from './node-in-process.ts';
+import { failingServer, startServer, type FailedStart } from './server-process.ts';
 
 const WRITERS = 16;
 /** The first so many of the refused flags are refused without an existing directory, too. */

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { PluginsJson, TriggerJson } from '../../src/base/plugin-json.js';
-import { CairnClient } from '../../src/client/index.js';
-import { TriggerChecker, type TakenChange } from '../sim/checkers/triggers.js';
-import { Cluster, NODES } from './cluster-processes.js';
-import { afterwards, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
+import type { PluginsJson, TriggerJson } from '../../src/base/plugin-json.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { TriggerChecker, type TakenChange } from '../sim/checkers/triggers.ts';
+import { Cluster, NODES } from './cluster-processes.ts';
+import { afterwards, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.ts';
 
 const KEYS = 1000;
 const WRITERS = 4;

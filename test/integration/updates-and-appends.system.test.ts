@@ -3,16 +3,16 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import type { RunningNode } from '../../src/main.js';
-import { revisionToMs } from '../../src/base/times.js';
-import { runCli } from '../cli/run-cli.js';
-import '../platform/backup/no-aws.js';
-import { startReceiver } from '../platform/sinks/receiver.js';
-import { enableKeyspace } from '../server/api/etcd/etcd-node.js';
-import { base64, linesOf, openJson } from '../server/api/etcd/gateway-client.js';
-import { afterwards, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import { CairnClient } from '../../src/client/index.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { revisionToMs } from '../../src/base/times.ts';
+import { runCli } from '../cli/run-cli.ts';
+import '../platform/backup/no-aws.ts';
+import { startReceiver } from '../platform/sinks/receiver.ts';
+import { enableKeyspace } from '../server/api/etcd/etcd-node.ts';
+import { base64, linesOf, openJson } from '../server/api/etcd/gateway-client.ts';
+import { afterwards, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 /** The room lies in the etcd keyspace, so that the watchers of the etcd port see it too. */
 const ROOM = '{etcd}room';

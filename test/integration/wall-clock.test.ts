@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { afterwards, inParallel, SMALL, temporaryDirectory, until } from './data-directory.js';
-import { call, keepAliveAgent, member } from './http-call.js';
-import { compilePreload, preloadObstacle, SHIFTED_CLOCK_SOURCE } from './preload.js';
-import { startServer } from './server-process.js';
+import { afterwards, inParallel, SMALL, temporaryDirectory, until } from './data-directory.ts';
+import { call, keepAliveAgent, member } from './http-call.ts';
+import { compilePreload, preloadObstacle, SHIFTED_CLOCK_SOURCE } from './preload.ts';
+import { startServer } from './server-process.ts';
 
 const DAY_SECONDS = 86_400;
 const KEYS = 64;

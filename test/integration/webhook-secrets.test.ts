@@ -5,9 +5,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { runCli } from '../cli/run-cli.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
-import { startInProcess } from './node-in-process.js';
+import { runCli } from '../cli/run-cli.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
+import { startInProcess } from './node-in-process.ts';
 
 test("a webhook's path reaches the receiver, and neither other users nor the audit log", async (t) => {
   const paths = new Set<string | undefined>();

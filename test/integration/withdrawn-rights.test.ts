@@ -5,11 +5,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { IssuerKey } from '../database/access/jwks-server.js';
-import { AUDIENCE, ISSUER } from '../database/access/strange-tokens.js';
-import { bytes, RawClient } from '../server/api/binary/harness.js';
-import { startPluginNode, type PluginNode } from '../plugins/runtime/start-plugin-node.js';
-import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { IssuerKey } from '../database/access/jwks-server.ts';
+import { AUDIENCE, ISSUER } from '../database/access/strange-tokens.ts';
+import { bytes, RawClient } from '../server/api/binary/harness.ts';
+import { startPluginNode, type PluginNode } from '../plugins/runtime/start-plugin-node.ts';
+import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 
 const PLUGIN = `export default (plugin) => plugin.trigger('log', { prefix: 'k' }, (changes) => {
   for (const { key } of changes) plugin.log.warn('the trigger got ' + key);

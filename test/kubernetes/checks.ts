@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import type { TestContext } from 'node:test';
-import type { Overview } from '../../src/cli/commands/admin/cluster/overview.js';
-import { takeReport } from './load-pod.js';
-import { eventually, type Namespace } from './namespace.js';
+import type { Overview } from '../../src/cli/commands/admin/cluster/overview.ts';
+import { takeReport } from './load-pod.ts';
+import { eventually, type Namespace } from './namespace.ts';
 
 /** Waits until all pods are ready members of one cluster, and no replica has to move. */
 export async function untilSettled(namespace: Namespace, count: number): Promise<void> {

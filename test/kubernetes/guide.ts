@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { read } from '../docs/pages.js';
+import { read } from '../docs/pages.ts';
 
 const PAGES = ['docs/operate/kubernetes.md', 'docs/operate/kubernetes-data.md'];
 

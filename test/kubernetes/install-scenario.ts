@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { assertNoCrash, checkWrites, podAddresses, secretsDigest, untilSettled } from './checks.js';
-import type { Scenario } from './scenario.js';
+import { assertNoCrash, checkWrites, podAddresses, secretsDigest, untilSettled } from './checks.ts';
+import type { Scenario } from './scenario.ts';
 
 export function installScenario(scenario: Scenario): void {
   const { namespace } = scenario;

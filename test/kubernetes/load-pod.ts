@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
-import type { Report } from './load.js';
-import type { Namespace } from './namespace.js';
+import type { Report } from './load.ts';
+import type { Namespace } from './namespace.ts';
 
 /** From this path, the script's import finds the image's client. */
 const SCRIPT_PATH = '/app/dist/test/kubernetes/load.js';

@@ -1,11 +1,11 @@
 // `npm run test:kubernetes -- CONTEXT REPOSITORY:TAG [SCENARIO...]` runs the commands of the Kubernetes guide in a real
 // Kubernetes cluster, while a pod writes (load.ts). Each scenario has its own namespace, so it can run alone.
 
-import { backupScenario, salvageScenario } from './recovery-scenarios.js';
-import { installScenario } from './install-scenario.js';
-import { Scenario } from './scenario.js';
-import { templateScenario } from './template-scenario.js';
-import { upgradeScenario } from './upgrade-scenario.js';
+import { backupScenario, salvageScenario } from './recovery-scenarios.ts';
+import { installScenario } from './install-scenario.ts';
+import { Scenario } from './scenario.ts';
+import { templateScenario } from './template-scenario.ts';
+import { upgradeScenario } from './upgrade-scenario.ts';
 
 const SCENARIOS = new Map<string, (scenario: Scenario) => void>([
   ['upgrade', upgradeScenario],

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { missing, pathOf } from '../deploy/tool.js';
-import type { Scenario } from './scenario.js';
+import { missing, pathOf } from '../deploy/tool.ts';
+import type { Scenario } from './scenario.ts';
 
 /** MinIO treats the folder `backups` as a bucket. */
 const SCRIPT = `until [ -x /tmp/minio ]; do sleep 1; done

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkWrites, secretsDigest } from './checks.js';
-import { guideBlock } from './guide.js';
-import { startMinio } from './minio-pod.js';
-import { eventually, type Namespace } from './namespace.js';
-import type { Scenario } from './scenario.js';
+import { checkWrites, secretsDigest } from './checks.ts';
+import { guideBlock } from './guide.ts';
+import { startMinio } from './minio-pod.ts';
+import { eventually, type Namespace } from './namespace.ts';
+import type { Scenario } from './scenario.ts';
 
 type Entries = ReadonlyMap<string, unknown>;
 

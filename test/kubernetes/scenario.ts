@@ -2,10 +2,10 @@ import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { projectRoot } from '../tidy/source-tree.js';
-import { guideBlock, type Image } from './guide.js';
-import { startLoad } from './load-pod.js';
-import { Namespace } from './namespace.js';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { guideBlock, type Image } from './guide.ts';
+import { startLoad } from './load-pod.ts';
+import { Namespace } from './namespace.ts';
 
 /** A sequence of tests that share a namespace and a working directory. A failure keeps both for inspection. */
 export class Scenario {

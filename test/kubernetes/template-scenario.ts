@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { assertNoCrash, checkWrites, secretsDigest, untilSettled } from './checks.js';
-import type { Scenario } from './scenario.js';
+import { assertNoCrash, checkWrites, secretsDigest, untilSettled } from './checks.ts';
+import type { Scenario } from './scenario.ts';
 
 export function templateScenario(scenario: Scenario): void {
   const { namespace } = scenario;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { RELEASES } from '../upgrade/releases.js';
-import { assertNoCrash, checkWrites, secretsDigest, untilSettled } from './checks.js';
-import { guideBlock } from './guide.js';
-import { eventually } from './namespace.js';
-import type { Scenario } from './scenario.js';
+import { HIGHEST_VERSION } from '../../src/base/versions.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { RELEASES } from '../upgrade/releases.ts';
+import { assertNoCrash, checkWrites, secretsDigest, untilSettled } from './checks.ts';
+import { guideBlock } from './guide.ts';
+import { eventually } from './namespace.ts';
+import type { Scenario } from './scenario.ts';
 
 const CHART = 'deploy/helm/cairn';
 

@@ -5,12 +5,12 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Child, root } from '../../bench/runner/child.js';
-import { localPort } from '../../bench/runner/loopback.js';
-import { errorMessage } from '../../src/base/error-message.js';
-import { CairnClient } from '../../src/client/index.js';
-import { readSystemFile } from '../../src/platform/process/machine-limits.js';
-import { Clients, portsFrom, type Ports } from './clients.js';
+import { Child, root } from '../../bench/runner/child.ts';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { errorMessage } from '../../src/base/error-message.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { readSystemFile } from '../../src/platform/process/machine-limits.ts';
+import { Clients, portsFrom, type Ports } from './clients.ts';
 
 export const SMALL_NODE_BYTES: number = 256 << 20;
 /** The rest of the limit is for the program's code, the page cache and the kernel. */

@@ -6,11 +6,11 @@ import path from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { Child, root, runTool } from '../../bench/runner/child.js';
-import { localPort } from '../../bench/runner/loopback.js';
-import { errorMessage } from '../../src/base/error-message.js';
-import { Clients, framesOf, portsFrom, type Ports } from './clients.js';
-import type { Saturation } from './saturation.js';
+import { Child, root, runTool } from '../../bench/runner/child.ts';
+import { localPort } from '../../bench/runner/loopback.ts';
+import { errorMessage } from '../../src/base/error-message.ts';
+import { Clients, framesOf, portsFrom, type Ports } from './clients.ts';
+import type { Saturation } from './saturation.ts';
 
 const CAIRN = path.join(root, 'dist/src/cli/cairn.js');
 const NODE_IDS = ['n1', 'n2', 'n3'];

@@ -11,8 +11,8 @@ import {
   PROTOCOL_MAGIC,
   type RequestFields,
   type Response,
-} from '../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../src/encoding/codec/frame.js';
+} from '../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../src/encoding/codec/frame.ts';
 
 export type Ports = Readonly<Record<'http' | 'management' | 'client' | 'peer' | 'etcd', number>>;
 

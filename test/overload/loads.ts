@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RequestFields } from '../../src/encoding/codec/client-protocol.js';
-import { encodeEtcdView } from '../../src/encoding/codec/etcd-protocol.js';
-import { framesOf, grpcCall, grpcFrame, grpcStream, type Clients } from './clients.js';
+import type { RequestFields } from '../../src/encoding/codec/client-protocol.ts';
+import { encodeEtcdView } from '../../src/encoding/codec/etcd-protocol.ts';
+import { framesOf, grpcCall, grpcFrame, grpcStream, type Clients } from './clients.ts';
 
 /** Has one result for each request. */
 type Load = (clients: Clients) => Promise<unknown>[] | Promise<Promise<unknown>[]>;

@@ -2,8 +2,8 @@
 
 import { randomBytes } from 'node:crypto';
 import { workerData } from 'node:worker_threads';
-import { FrameSplitter } from '../../src/encoding/codec/frame.js';
-import { Clients, framesOf, type Ports } from './clients.js';
+import { FrameSplitter } from '../../src/encoding/codec/frame.ts';
+import { Clients, framesOf, type Ports } from './clients.ts';
 
 export interface Saturation {
   readonly ports: Ports;

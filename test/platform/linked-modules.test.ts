@@ -6,9 +6,9 @@ import { createRequire } from 'node:module';
 import net from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { readTextFile } from '../../src/platform/disk/user-text.js';
-import { descriptorOf } from '../../src/platform/network/plain-sockets.js';
-import { afterwards, temporaryDirectory } from '../integration/data-directory.js';
+import { readTextFile } from '../../src/platform/disk/user-text.ts';
+import { descriptorOf } from '../../src/platform/network/plain-sockets.ts';
+import { afterwards, temporaryDirectory } from '../integration/data-directory.ts';
 
 function checkLinkAfter(t: TestContext, action: () => void): void {
   const folder = temporaryDirectory(t);

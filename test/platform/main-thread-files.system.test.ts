@@ -4,10 +4,10 @@ import { syncBuiltinESMExports } from 'node:module';
 import { devNull } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import type { Worker } from 'node:worker_threads';
-import { CairnClient } from '../../src/client/index.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { bytes, RawClient } from '../server/api/binary/harness.js';
+import { CairnClient } from '../../src/client/index.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { bytes, RawClient } from '../server/api/binary/harness.ts';
 
 const skip = !fs.existsSync('/proc/self/net/tcp') && 'this system does not list its sockets';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NodeClock } from '../../src/platform/node-clock.js';
+import { NodeClock } from '../../src/platform/node-clock.ts';
 
 test('a timer of 30 days keeps the process alive, and asks Node for no more than it can wait', (t) => {
   const warnings = t.mock.method(process, 'emitWarning').mock;

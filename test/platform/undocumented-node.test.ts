@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { keepTicksFast } from '../../src/platform/process/fast-ticks.js';
-import { probeHandles } from '../../src/platform/network/plain-sockets.js';
+import { keepTicksFast } from '../../src/platform/process/fast-ticks.ts';
+import { probeHandles } from '../../src/platform/network/plain-sockets.ts';
 
 /** Runs `program` in a process whose Node.js was altered by `change`, and returns its output. */
 function withOtherNode(change: string, program: string): string {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
+import { CairnError } from '../../src/base/errors.ts';
 import {
   AdmissionQueue,
   REQUEST_OVERHEAD_BYTES,
   type Caller,
   type QueuedRequest,
-} from '../../src/ports/admission-queue.js';
-import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.js';
-import { ManualClock } from '../server/api/binary/harness.js';
+} from '../../src/ports/admission-queue.ts';
+import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.ts';
+import { ManualClock } from '../server/api/binary/harness.ts';
 
 /** A queue whose only permit is taken. `ended` gets the name and the result of each request that leaves the queue. */
 function busyQueue() {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Backoff, backOffMs } from '../../src/ports/backoff.js';
-import type { Clock } from '../../src/ports/clock.js';
+import { Backoff, backOffMs } from '../../src/ports/backoff.ts';
+import type { Clock } from '../../src/ports/clock.ts';
 
 test('pauses between attempts double up to the longest one, and end before the timeout', async () => {
   const pausesMs: number[] = [];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Clock } from '../../src/ports/clock.js';
-import { inWorld, type PortWorld } from './port-world.js';
+import type { Clock } from '../../src/ports/clock.ts';
+import { inWorld, type PortWorld } from './port-world.ts';
 
 /** What every clock must do; `name` says which one is tried. */
 export function clockConformance(name: string, make: () => PortWorld<Clock>): void {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../sim/prng.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import type { Clock } from '../../src/ports/clock.js';
-import { Scheduler } from '../../sim/ports/scheduler.js';
-import { SimClock } from '../../sim/ports/sim-clock.js';
-import { clockConformance } from './clock-conformance.js';
-import { untilReal, type PortWorld } from './port-world.js';
+import { Prng } from '../../sim/prng.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import type { Clock } from '../../src/ports/clock.ts';
+import { Scheduler } from '../../sim/ports/scheduler.ts';
+import { SimClock } from '../../sim/ports/sim-clock.ts';
+import { clockConformance } from './clock-conformance.ts';
+import { untilReal, type PortWorld } from './port-world.ts';
 
 function simWorld(rate: number): PortWorld<Clock> {
   const scheduler = new Scheduler(new Prng(3));

@@ -1,6 +1,6 @@
-import { jobAnswerOf, type JobAnswer } from '../../src/platform/threads/job-errors.js';
-import { jobRunner } from '../../src/platform/threads/job-runner.js';
-import { conformanceFunctions } from './executor-jobs.js';
+import { jobAnswerOf, type JobAnswer } from '../../src/platform/threads/job-errors.ts';
+import { jobRunner } from '../../src/platform/threads/job-runner.ts';
+import { conformanceFunctions } from './executor-jobs.ts';
 
 /** The worker of the real executor under test. */
 function echo({ input }: { input: unknown }): JobAnswer {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DiskError, type Disk, type DiskFile, type OpenMode } from '../../src/ports/disk.js';
-import { inWorld, type PortWorld } from './port-world.js';
+import { DiskError, type Disk, type DiskFile, type OpenMode } from '../../src/ports/disk.ts';
+import { inWorld, type PortWorld } from './port-world.ts';
 
 /** What both flavours have in common, so that each test is written once. */
 export type DiskUnderTest = Omit<Disk, 'blocking'>;

@@ -3,13 +3,13 @@ import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import { Prng } from '../../sim/prng.js';
-import { NodeDisk } from '../../src/platform/disk/node-disk.js';
-import { DiskError } from '../../src/ports/disk.js';
-import { Scheduler } from '../../sim/ports/scheduler.js';
-import { SimDisk } from '../../sim/ports/sim-disk.js';
-import { asAsynchronous, diskConformance, type DiskUnderTest, type DiskWorld } from './disk-conformance.js';
-import { untilReal } from './port-world.js';
+import { Prng } from '../../sim/prng.ts';
+import { NodeDisk } from '../../src/platform/disk/node-disk.ts';
+import { DiskError } from '../../src/ports/disk.ts';
+import { Scheduler } from '../../sim/ports/scheduler.ts';
+import { SimDisk } from '../../sim/ports/sim-disk.ts';
+import { asAsynchronous, diskConformance, type DiskUnderTest, type DiskWorld } from './disk-conformance.ts';
+import { untilReal } from './port-world.ts';
 
 async function realWorld(disk: DiskUnderTest): Promise<DiskWorld> {
   const directory = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-disk-'));

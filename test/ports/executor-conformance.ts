@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../src/base/errors.js';
-import type { Executor } from '../../src/ports/executor.js';
-import type { ConformanceJobs } from './executor-jobs.js';
-import { inWorld, type PortWorld } from './port-world.js';
+import { CairnError } from '../../src/base/errors.ts';
+import type { Executor } from '../../src/ports/executor.ts';
+import type { ConformanceJobs } from './executor-jobs.ts';
+import { inWorld, type PortWorld } from './port-world.ts';
 
 /** What every executor must do; `name` says which one is tried. */
 export function executorConformance(

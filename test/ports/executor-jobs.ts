@@ -1,4 +1,4 @@
-import { CairnError } from '../../src/base/errors.js';
+import { CairnError } from '../../src/base/errors.ts';
 
 /** The jobs that every executor under test must know. */
 export interface ConformanceJobs {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../sim/prng.js';
-import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.js';
-import { Scheduler } from '../../sim/ports/scheduler.js';
-import { SimExecutor, WorkerKilled, type JobFunctions } from '../../sim/ports/sim-executor.js';
-import { executorConformance } from './executor-conformance.js';
-import { conformanceFunctions, type ConformanceJobs } from './executor-jobs.js';
-import { untilReal } from './port-world.js';
+import { Prng } from '../../sim/prng.ts';
+import { PiscinaExecutor } from '../../src/platform/threads/piscina-executor.ts';
+import { Scheduler } from '../../sim/ports/scheduler.ts';
+import { SimExecutor, WorkerKilled, type JobFunctions } from '../../sim/ports/sim-executor.ts';
+import { executorConformance } from './executor-conformance.ts';
+import { conformanceFunctions, type ConformanceJobs } from './executor-jobs.ts';
+import { untilReal } from './port-world.ts';
 
 function simExecutor(seed: number) {
   const prng = new Prng(seed);

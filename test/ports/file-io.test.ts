@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CorruptionError } from '../../src/base/errors.js';
-import { Prng } from '../../sim/prng.js';
+import { CorruptionError } from '../../src/base/errors.ts';
+import { Prng } from '../../sim/prng.ts';
 import {
   makeDirectoryDurablySync,
   parentDirectory,
@@ -15,9 +15,9 @@ import {
   writeFullySync,
   writeNewFile,
   writeNewFileSync,
-} from '../../src/ports/file-io.js';
-import { PowerLoss } from '../../sim/ports/power-loss.js';
-import { isMutation, SimDisk } from '../../sim/ports/sim-disk.js';
+} from '../../src/ports/file-io.ts';
+import { PowerLoss } from '../../sim/ports/power-loss.ts';
+import { isMutation, SimDisk } from '../../sim/ports/sim-disk.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 50);
 const BYTES = Uint8Array.from({ length: 5000 }, (_, i) => i % 251);

@@ -4,8 +4,8 @@ import { EventEmitter, once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { ipAddressText } from '../../src/server/api/client-address.js';
-import { makeUserCertificate } from '../../src/cli/commands/admin/make-certificate.js';
+import { ipAddressText } from '../../src/server/api/client-address.ts';
+import { makeUserCertificate } from '../../src/cli/commands/admin/make-certificate.ts';
 import {
   MAX_HEAD_BYTES,
   MAX_HEADERS,
@@ -13,9 +13,9 @@ import {
   type HttpResponse,
   type HttpRoute,
   type RouteHandler,
-} from '../../src/ports/http.js';
-import { ask, converse, readSlowly } from './http-client.js';
-import { AUTHORITY, CERTIFICATE, type TestedServer } from './http-servers.js';
+} from '../../src/ports/http.ts';
+import { ask, converse, readSlowly } from './http-client.ts';
+import { AUTHORITY, CERTIFICATE, type TestedServer } from './http-servers.ts';
 
 const HAS_IPV6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 /** More than the buffers of the system take. */

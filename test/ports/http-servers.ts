@@ -8,12 +8,12 @@ import {
   makeAuthority,
   makeNodeCertificate,
   type KeyAndCertificate,
-} from '../../src/cli/commands/admin/make-certificate.js';
-import type { ServerCertificate } from '../../src/platform/http/http-options.js';
-import { NodeHttp } from '../../src/platform/http/node-http.js';
-import { UwsHttp } from '../../src/platform/http/uws-http.js';
-import { findUws } from '../../src/platform/http/uws-library.js';
-import type { Http } from '../../src/ports/http.js';
+} from '../../src/cli/commands/admin/make-certificate.ts';
+import type { ServerCertificate } from '../../src/platform/http/http-options.ts';
+import { NodeHttp } from '../../src/platform/http/node-http.ts';
+import { UwsHttp } from '../../src/platform/http/uws-http.ts';
+import { findUws } from '../../src/platform/http/uws-library.ts';
+import type { Http } from '../../src/ports/http.ts';
 
 export const AUTHORITY = await makeAuthority(1);
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import type { HttpResponse } from '../../src/ports/http.js';
-import { converse } from './http-client.js';
-import { echo, get, sendLarge } from './http-conformance.js';
-import { SERVERS, type TestedServer } from './http-servers.js';
+import type { HttpResponse } from '../../src/ports/http.ts';
+import { converse } from './http-client.ts';
+import { echo, get, sendLarge } from './http-conformance.ts';
+import { SERVERS, type TestedServer } from './http-servers.ts';
 
 async function outlast(t: TestContext, server: TestedServer): Promise<void> {
   const patient = withResolver<HttpResponse>();

@@ -1,4 +1,4 @@
-import { httpConformance } from './http-conformance.js';
-import { SERVERS } from './http-servers.js';
+import { httpConformance } from './http-conformance.ts';
+import { SERVERS } from './http-servers.ts';
 
 for (const server of SERVERS) httpConformance(server);

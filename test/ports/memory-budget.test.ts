@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Prng } from '../../sim/prng.js';
-import { MemoryBudget, STALLED_AFTER_MS, type MemoryShare } from '../../src/ports/memory-budget.js';
-import { withResponseMemory } from '../../src/ports/response-memory.js';
-import { ManualClock } from '../server/api/binary/harness.js';
+import { Prng } from '../../sim/prng.ts';
+import { MemoryBudget, STALLED_AFTER_MS, type MemoryShare } from '../../src/ports/memory-budget.ts';
+import { withResponseMemory } from '../../src/ports/response-memory.ts';
+import { ManualClock } from '../server/api/binary/harness.ts';
 
 const MIB = 1 << 20;
 const WAIT = { maxWaitMs: 60_000 };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NetworkError, type Connection, type Network } from '../../src/ports/network.js';
-import { inWorld, type PortWorld } from './port-world.js';
+import { NetworkError, type Connection, type Network } from '../../src/ports/network.ts';
+import { inWorld, type PortWorld } from './port-world.ts';
 
 export interface NetworkWorld extends PortWorld<Network> {
   /** Where tests listen and connect to. */

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import net from 'node:net';
 import { test } from 'node:test';
-import { Prng } from '../../sim/prng.js';
-import { NodeNetwork } from '../../src/platform/network/node-network.js';
-import type { Connection } from '../../src/ports/network.js';
-import { Scheduler } from '../../sim/ports/scheduler.js';
-import { SimNetwork } from '../../sim/ports/sim-network.js';
-import { networkConformance, type NetworkWorld } from './network-conformance.js';
-import { untilReal } from './port-world.js';
+import { Prng } from '../../sim/prng.ts';
+import { NodeNetwork } from '../../src/platform/network/node-network.ts';
+import type { Connection } from '../../src/ports/network.ts';
+import { Scheduler } from '../../sim/ports/scheduler.ts';
+import { SimNetwork } from '../../sim/ports/sim-network.ts';
+import { networkConformance, type NetworkWorld } from './network-conformance.ts';
+import { untilReal } from './port-world.ts';
 
 networkConformance('the real network', () => ({
   port: new NodeNetwork(),

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AdmissionQueue, REQUEST_OVERHEAD_BYTES, type Caller } from '../../src/ports/admission-queue.js';
-import { CairnError } from '../../src/base/errors.js';
-import { GUARANTEED_BYTES, MAX_QUEUED_BYTES, QueuePool } from '../../src/ports/queue-pool.js';
-import { RequestGate } from '../../src/server/api/request-gate.js';
-import { ManualClock } from '../server/api/binary/harness.js';
+import { AdmissionQueue, REQUEST_OVERHEAD_BYTES, type Caller } from '../../src/ports/admission-queue.ts';
+import { CairnError } from '../../src/base/errors.ts';
+import { GUARANTEED_BYTES, MAX_QUEUED_BYTES, QueuePool } from '../../src/ports/queue-pool.ts';
+import { RequestGate } from '../../src/server/api/request-gate.ts';
+import { ManualClock } from '../server/api/binary/harness.ts';
 
 const MIB = 1 << 20;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Random } from '../../src/ports/random.js';
+import type { Random } from '../../src/ports/random.ts';
 
 /**
  * What every generator must do; `name` says which one is tried. The bounds fail once in 10^9 runs.

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NodeRandom } from '../../src/platform/node-random.js';
-import { SimRandom } from '../../sim/ports/sim-random.js';
-import { randomConformance } from './random-conformance.js';
+import { NodeRandom } from '../../src/platform/node-random.ts';
+import { SimRandom } from '../../sim/ports/sim-random.ts';
+import { randomConformance } from './random-conformance.ts';
 
 randomConformance('the real generator', () => new NodeRandom());
 randomConformance('the simulated generator', () => new SimRandom(42));

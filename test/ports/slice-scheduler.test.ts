@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Prng } from '../../sim/prng.js';
-import type { Timer } from '../../src/ports/clock.js';
-import { SliceScheduler, type SliceSchedulerOptions } from '../../src/ports/slice-scheduler.js';
+import { Prng } from '../../sim/prng.ts';
+import type { Timer } from '../../src/ports/clock.ts';
+import { SliceScheduler, type SliceSchedulerOptions } from '../../src/ports/slice-scheduler.ts';
 
 const BUDGET_MS = 4;
 

@@ -1,10 +1,10 @@
 // The calls of the TypeScript client, and of its adapters for Keyv and unstorage.
-import type { CairnClient } from '../../src/client/index.js';
-import { KeyvCairn } from '../../src/client/keyv.js';
-import { cairnDriver, type CairnDriver } from '../../src/client/unstorage.js';
-import { afterwards } from '../integration/data-directory.js';
-import { arrivesLate, isNotRepeated, KEY, KEYS, SELECTION, type RealTrial, type Steps } from './real-stage.js';
-import { consisting, fenced, once, reads, type Rows } from './row.js';
+import type { CairnClient } from '../../src/client/index.ts';
+import { KeyvCairn } from '../../src/client/keyv.ts';
+import { cairnDriver, type CairnDriver } from '../../src/client/unstorage.ts';
+import { afterwards } from '../integration/data-directory.ts';
+import { arrivesLate, isNotRepeated, KEY, KEYS, SELECTION, type RealTrial, type Steps } from './real-stage.ts';
+import { consisting, fenced, once, reads, type Rows } from './row.ts';
 
 const INDEX = { prefix: 'a:', fields: ['n'] };
 const [OBJECTS, SHOPS] = [{ type: 'object' }, { required: ['shop'] }];

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations } from '../../src/base/mutations.js';
-import { CLIENT_ROWS } from './client-rows.js';
-import { COMMAND_ROWS } from './command-rows.js';
-import { MANAGEMENT_ROWS } from './management-rows.js';
-import { startSharedNodes } from './real-stage.js';
-import { trialsOf } from './row.js';
+import { plantMutations } from '../../src/base/mutations.ts';
+import { CLIENT_ROWS } from './client-rows.ts';
+import { COMMAND_ROWS } from './command-rows.ts';
+import { MANAGEMENT_ROWS } from './management-rows.ts';
+import { startSharedNodes } from './real-stage.ts';
+import { trialsOf } from './row.ts';
 
 test('Rule returned-call-changes-nothing: no call of a client or a command undoes a later change', async (all) => {
   const nodes = await startSharedNodes(all);

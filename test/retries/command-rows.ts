@@ -1,8 +1,8 @@
 // The commands of `cairn`. Those that change keys use the client, and the others send management calls.
 import type { TestContext } from 'node:test';
-import type { RunningNode } from '../../src/main.js';
-import { changes } from '../cli/commands/etcd/keyspace-node.js';
-import { temporaryDirectory, until } from '../integration/data-directory.js';
+import type { RunningNode } from '../../src/main.ts';
+import { changes } from '../cli/commands/etcd/keyspace-node.ts';
+import { temporaryDirectory, until } from '../integration/data-directory.ts';
 import {
   arrivesLate,
   fileWith,
@@ -17,8 +17,8 @@ import {
   RealStage,
   type RealTrial,
   type Step,
-} from './real-stage.js';
-import { consisting, fenced, once, reads, type Rows } from './row.js';
+} from './real-stage.ts';
+import { consisting, fenced, once, reads, type Rows } from './row.ts';
 
 const FILTER = `--prefix a: --filter ${JSON.stringify(SELECTION.filter)} --yes`;
 const LEASE = { ID: 7n };

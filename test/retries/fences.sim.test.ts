@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { PeerStage } from './peer-stage.js';
+import { PeerStage } from './peer-stage.ts';
 
 async function started(t: TestContext): Promise<PeerStage> {
   const stage = new PeerStage();

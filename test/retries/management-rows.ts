@@ -1,9 +1,9 @@
 // The typed calls of the management API. A call is sent to one node, once. That node repeats its own request to the
 // leader of the meta group, so a row is fenced if that request is.
-import { callManagement } from '../../src/cli/connect/call-management.js';
-import * as calls from '../../src/client/management/calls.js';
-import { isSentOnce, type RealTrial } from './real-stage.js';
-import { fenced, once, reads, type Row, type Rows } from './row.js';
+import { callManagement } from '../../src/cli/connect/call-management.ts';
+import * as calls from '../../src/client/management/calls.ts';
+import { isSentOnce, type RealTrial } from './real-stage.ts';
+import { fenced, once, reads, type Row, type Rows } from './row.ts';
 
 /** The arguments do not matter here, because no node gets the request. */
 export function managementCall(name: string): calls.Call {

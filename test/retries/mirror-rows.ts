@@ -1,12 +1,12 @@
 // The requests between the nodes of a mirror, and from a mirror to its source.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { MirrorWorld } from '../../sim/cluster/mirrors/mirror-world.js';
-import { named, put } from '../../sim/writing.js';
-import { errorOrThrow } from '../../src/base/errors.js';
-import { SourceConnection, type MirrorFields } from '../../src/streams/mirror/link.js';
-import { consisting, fenced, once, reads, type Rows } from './row.js';
-import { LOST, SlowPeers, type SimTrial } from './slow-peers.js';
+import { MirrorWorld } from '../../sim/cluster/mirrors/mirror-world.ts';
+import { named, put } from '../../sim/writing.ts';
+import { errorOrThrow } from '../../src/base/errors.ts';
+import { SourceConnection, type MirrorFields } from '../../src/streams/mirror/link.ts';
+import { consisting, fenced, once, reads, type Rows } from './row.ts';
+import { LOST, SlowPeers, type SimTrial } from './slow-peers.ts';
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `a/${i}`);
 

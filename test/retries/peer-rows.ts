@@ -1,23 +1,23 @@
 // The requests between the nodes of a cluster. An RPC with several kinds of request has a row for each kind that
 // writes, and one for its reads.
 import assert from 'node:assert/strict';
-import type { Host } from '../../sim/cluster/host.js';
-import { keyed, named, put, putOf, write, type WriteTarget } from '../../sim/writing.js';
-import { CairnError } from '../../src/base/errors.js';
-import type { AccessChange } from '../../src/database/access/auth-config.js';
-import type { Command } from '../../src/database/commands/command.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import type { QuietPeriod } from '../../src/database/etcd/watch/quiet-rows.js';
-import type { SplitRequest } from '../../src/database/splits/requests.js';
-import { peerWire } from '../../src/encoding/codec/peer-protocol.js';
-import type { NodeState } from '../../src/replication/cluster/members/cluster-map.js';
-import { jsonCodec } from '../../src/replication/peers/rpc.js';
-import type { Node } from '../../src/server/node/node.js';
-import { changes } from '../cli/commands/etcd/keyspace-node.js';
-import { PRETEND_VERSION } from '../base/pretend-version.js';
-import { fencedRequest, PARTITIONS, requestSentOnce, type PeerStage, type Story } from './peer-stage.js';
-import { reads, type Row, type Rows } from './row.js';
-import type { SimTrial } from './slow-peers.js';
+import type { Host } from '../../sim/cluster/host.ts';
+import { keyed, named, put, putOf, write, type WriteTarget } from '../../sim/writing.ts';
+import { CairnError } from '../../src/base/errors.ts';
+import type { AccessChange } from '../../src/database/access/auth-config.ts';
+import type { Command } from '../../src/database/commands/command.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import type { QuietPeriod } from '../../src/database/etcd/watch/quiet-rows.ts';
+import type { SplitRequest } from '../../src/database/splits/requests.ts';
+import { peerWire } from '../../src/encoding/codec/peer-protocol.ts';
+import type { NodeState } from '../../src/replication/cluster/members/cluster-map.ts';
+import { jsonCodec } from '../../src/replication/peers/rpc.ts';
+import type { Node } from '../../src/server/node/node.ts';
+import { changes } from '../cli/commands/etcd/keyspace-node.ts';
+import { PRETEND_VERSION } from '../base/pretend-version.ts';
+import { fencedRequest, PARTITIONS, requestSentOnce, type PeerStage, type Story } from './peer-stage.ts';
+import { reads, type Row, type Rows } from './row.ts';
+import type { SimTrial } from './slow-peers.ts';
 
 type Change = (node: Node, stage: PeerStage) => Promise<unknown>;
 

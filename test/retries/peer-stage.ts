@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import type { Host } from '../../sim/cluster/host.js';
-import { Receivers } from '../../sim/cluster/feeds/receivers.js';
-import { StagedCluster } from '../../sim/cluster/staged-cluster.js';
-import { linksOf } from '../../sim/cluster/zones/zone-layout.js';
-import { INLINE_COMPRESSOR } from '../../sim/ports/inline-compressor.js';
-import { MemoryTarget } from '../../sim/ports/memory-target.js';
-import { Prng } from '../../sim/prng.js';
-import type { Node } from '../../src/server/node/node.js';
-import { fenced, once, type Row } from './row.js';
-import { SlowPeers, type SimTrial } from './slow-peers.js';
+import type { Host } from '../../sim/cluster/host.ts';
+import { Receivers } from '../../sim/cluster/feeds/receivers.ts';
+import { StagedCluster } from '../../sim/cluster/staged-cluster.ts';
+import { linksOf } from '../../sim/cluster/zones/zone-layout.ts';
+import { INLINE_COMPRESSOR } from '../../sim/ports/inline-compressor.ts';
+import { MemoryTarget } from '../../sim/ports/memory-target.ts';
+import { Prng } from '../../sim/prng.ts';
+import type { Node } from '../../src/server/node/node.ts';
+import { fenced, once, type Row } from './row.ts';
+import { SlowPeers, type SimTrial } from './slow-peers.ts';
 
 export const PARTITIONS = 4;
 /** Each node is alone in its zone. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations } from '../../src/base/mutations.js';
-import { peerWire } from '../../src/encoding/codec/peer-protocol.js';
-import { MIRROR_ROWS } from './mirror-rows.js';
-import { PEER_ROWS } from './peer-rows.js';
-import { trialsOf } from './row.js';
+import { plantMutations } from '../../src/base/mutations.ts';
+import { peerWire } from '../../src/encoding/codec/peer-protocol.ts';
+import { MIRROR_ROWS } from './mirror-rows.ts';
+import { PEER_ROWS } from './peer-rows.ts';
+import { trialsOf } from './row.ts';
 
 for (const { name, kind, trial } of trialsOf({ ...PEER_ROWS, ...MIRROR_ROWS })) {
   const rpc = peerWire.Rpc[name.split(' ')[1] as keyof typeof peerWire.Rpc];

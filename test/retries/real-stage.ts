@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
-import type { RunningNode } from '../../src/main.js';
-import { runCli, type Ran } from '../cli/run-cli.js';
-import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
-import { startInProcess } from '../integration/node-in-process.js';
-import { loseHttpWrites, SlowBinaryLink } from './slow-link.js';
+import { CairnClient } from '../../src/client/index.ts';
+import type { RunningNode } from '../../src/main.ts';
+import { runCli, type Ran } from '../cli/run-cli.ts';
+import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
+import { loseHttpWrites, SlowBinaryLink } from './slow-link.ts';
 
 /** Before a call, these keys have the value `FIRST`. The later change gives them the value `LATER`. */
 export const KEYS = ['a:1', 'a:2', 'a:3'] as const;

@@ -10,9 +10,9 @@ import {
   DEFAULT_MAX_FRAME_BYTES,
   wire,
   type Request,
-} from '../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES, FrameSplitter, writeFrameHeader } from '../../src/encoding/codec/frame.js';
-import { NodeNetwork } from '../../src/platform/network/node-network.js';
+} from '../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES, FrameSplitter, writeFrameHeader } from '../../src/encoding/codec/frame.ts';
+import { NodeNetwork } from '../../src/platform/network/node-network.ts';
 
 /** Any other request counts as a write, also one that is added later. */
 const READS: ReadonlySet<string | undefined> = new Set([

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { SimCluster } from '../../sim/cluster/sim-cluster.js';
-import { CairnError, errorOrThrow } from '../../src/base/errors.js';
-import { BYTES, type Rpc } from '../../src/replication/peers/rpc.js';
-import { PeerTransport } from '../../src/replication/peers/transport.js';
+import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';
+import { CairnError, errorOrThrow } from '../../src/base/errors.ts';
+import { BYTES, type Rpc } from '../../src/replication/peers/rpc.ts';
+import { PeerTransport } from '../../src/replication/peers/transport.ts';
 
 /** Throws unless the request keeps its promise. `rpc` is the number of the RPC that the row names, if it names one. */
 export type SimTrial = (t: TestContext, rpc: number) => Promise<void>;

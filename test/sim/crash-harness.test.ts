@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { makeDirectoryDurablySync, readFileSync, writeFully } from '../../src/ports/file-io.js';
-import { crashAt, crashEverywhere, type CrashScript } from './crash-harness.js';
-import type { SimMachine } from '../../sim/sim-machine.js';
+import { makeDirectoryDurablySync, readFileSync, writeFully } from '../../src/ports/file-io.ts';
+import { crashAt, crashEverywhere, type CrashScript } from './crash-harness.ts';
+import type { SimMachine } from '../../sim/sim-machine.ts';
 
 interface Counter {
   promised: number;

@@ -1,7 +1,7 @@
-import { Prng } from '../../sim/prng.js';
-import { PowerLoss } from '../../sim/ports/power-loss.js';
-import { isMutation, type DiskOperation, type SimDiskOptions } from '../../sim/ports/sim-disk.js';
-import { SimMachine } from '../../sim/sim-machine.js';
+import { Prng } from '../../sim/prng.ts';
+import { PowerLoss } from '../../sim/ports/power-loss.ts';
+import { isMutation, type DiskOperation, type SimDiskOptions } from '../../sim/ports/sim-disk.ts';
+import { SimMachine } from '../../sim/sim-machine.ts';
 
 /**
  * A process that writes to a disk, and what must hold after its machine stopped at any point.

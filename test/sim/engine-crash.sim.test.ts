@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crashEverywhere, type CrashScript } from './crash-harness.js';
-import { storeScript, type StoreMemory } from './store-script.js';
+import { crashEverywhere, type CrashScript } from './crash-harness.ts';
+import { storeScript, type StoreMemory } from './store-script.ts';
 
 /** Thousands in the long runs; a few in the everyday one. */
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 10);

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnError } from '../../src/base/errors.js';
-import { getAfter } from '../../sim/cluster/port-get.js';
-import { Prng } from '../../sim/prng.js';
-import type { StoredVersion } from '../../src/encoding/codec/versions.js';
-import type { Condition } from '../../src/database/commands/condition.js';
-import { hashKey } from '../../src/database/commands/key.js';
-import { SimNode } from '../server/node/sim-node.js';
-import { NodeHistory, type Item, type Write } from './node-history.js';
-import { PowerLoss } from '../../sim/ports/power-loss.js';
-import { isMutation } from '../../sim/ports/sim-disk.js';
-import { SimLogWriter } from '../../sim/ports/sim-log-writer.js';
-import { SimMachine } from '../../sim/sim-machine.js';
-import { collectItems } from '../../src/database/reads/scan-items.js';
+import type { CairnError } from '../../src/base/errors.ts';
+import { getAfter } from '../../sim/cluster/port-get.ts';
+import { Prng } from '../../sim/prng.ts';
+import type { StoredVersion } from '../../src/encoding/codec/versions.ts';
+import type { Condition } from '../../src/database/commands/condition.ts';
+import { hashKey } from '../../src/database/commands/key.ts';
+import { SimNode } from '../server/node/sim-node.ts';
+import { NodeHistory, type Item, type Write } from './node-history.ts';
+import { PowerLoss } from '../../sim/ports/power-loss.ts';
+import { isMutation } from '../../sim/ports/sim-disk.ts';
+import { SimLogWriter } from '../../sim/ports/sim-log-writer.ts';
+import { SimMachine } from '../../sim/sim-machine.ts';
+import { collectItems } from '../../src/database/reads/scan-items.ts';
 
 /** Thousands in the long runs; a few in the everyday one. */
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 25);

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compareBytes } from '../../src/base/bytes.js';
-import { Prng } from '../../sim/prng.js';
-import type { Revision } from '../../src/base/times.js';
-import { Engine } from '../../src/storage/engine/engine.js';
-import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
-import { ChunkWriter } from '../../src/storage/engine/snapshot/chunk-format.js';
-import { USER_DATA } from '../../src/storage/lsm/row-key.js';
-import { emptyGroupState, type GroupState } from '../../src/storage/lsm/version/version-edit.js';
-import { KEYS, randomRecord, WrittenReplica, type Version } from '../storage/engine/snapshot/transfer-harness.js';
-import { write } from '../storage/engine/engine-harness.js';
-import { crashEverywhere, type CrashScript } from './crash-harness.js';
-import type { SimMachine } from '../../sim/sim-machine.js';
+import { compareBytes } from '../../src/base/bytes.ts';
+import { Prng } from '../../sim/prng.ts';
+import type { Revision } from '../../src/base/times.ts';
+import { Engine } from '../../src/storage/engine/engine.ts';
+import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.ts';
+import { ChunkWriter } from '../../src/storage/engine/snapshot/chunk-format.ts';
+import { USER_DATA } from '../../src/storage/lsm/row-key.ts';
+import { emptyGroupState, type GroupState } from '../../src/storage/lsm/version/version-edit.ts';
+import { KEYS, randomRecord, WrittenReplica, type Version } from '../storage/engine/snapshot/transfer-harness.ts';
+import { write } from '../storage/engine/engine-harness.ts';
+import { crashEverywhere, type CrashScript } from './crash-harness.ts';
+import type { SimMachine } from '../../sim/sim-machine.ts';
 
 /** Thousands in the long runs; a few in the everyday one. */
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 4);

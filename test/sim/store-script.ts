@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
-import { equalRanges, writeUint32 } from '../../src/base/bytes.js';
-import { xxHash32 } from '../../src/base/hash.js';
-import type { Prng } from '../../sim/prng.js';
-import type { Revision } from '../../src/base/times.js';
-import { Engine } from '../../src/storage/engine/engine.js';
-import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.js';
-import { Log } from '../../src/storage/log/log.js';
-import { isTombstone, TOMBSTONE_RECORD } from '../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.js';
-import { emptyGroupState, type GroupState } from '../../src/storage/lsm/version/version-edit.js';
-import type { CrashScript } from './crash-harness.js';
-import { SimLogWriter } from '../../sim/ports/sim-log-writer.js';
-import type { SimMachine } from '../../sim/sim-machine.js';
+import { equalRanges, writeUint32 } from '../../src/base/bytes.ts';
+import { xxHash32 } from '../../src/base/hash.ts';
+import type { Prng } from '../../sim/prng.ts';
+import type { Revision } from '../../src/base/times.ts';
+import { Engine } from '../../src/storage/engine/engine.ts';
+import { createEngineJobs, type EngineJobs } from '../../src/storage/engine/jobs/jobs.ts';
+import { Log } from '../../src/storage/log/log.ts';
+import { isTombstone, TOMBSTONE_RECORD } from '../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../src/storage/lsm/row-key.ts';
+import { emptyGroupState, type GroupState } from '../../src/storage/lsm/version/version-edit.ts';
+import type { CrashScript } from './crash-harness.ts';
+import { SimLogWriter } from '../../sim/ports/sim-log-writer.ts';
+import type { SimMachine } from '../../sim/sim-machine.ts';
 
 /** One entry that was handed to the log. */
 export interface Write {

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import type { Registry } from '@prometheus-io/client';
-import { Durations } from '../../src/server/observability/durations.js';
-import { Metrics } from '../../src/server/observability/metrics.js';
-import { startInProcess } from '../integration/node-in-process.js';
+import { Durations } from '../../src/server/observability/durations.ts';
+import { Metrics } from '../../src/server/observability/metrics.ts';
+import { startInProcess } from '../integration/node-in-process.ts';
 
 export interface Metric {
   readonly name: string;

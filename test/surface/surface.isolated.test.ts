@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { diffArrays } from 'diff';
-import { projectRoot } from '../tidy/source-tree.js';
-import { builtSurface, SURFACE_FILE } from './surface.js';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { builtSurface, SURFACE_FILE } from './surface.ts';
 
 test('the public surface is the listed one', async () => {
   const listed = readFileSync(join(projectRoot(), SURFACE_FILE), 'utf8').trimEnd().split(/\r?\n/);

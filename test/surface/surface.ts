@@ -5,18 +5,18 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { statusOf } from '../../src/server/api/problem.js';
-import type { ErrorCode } from '../../src/base/errors.js';
-import { EXIT_CODES } from '../../src/cli/exit-code.js';
-import { buildProgram } from '../../src/cli/program.js';
-import { OPTIONS } from '../../src/server/config/options.js';
-import { environmentName } from '../../src/server/config/option-names.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import { commandLines } from './command-lines.js';
-import { entryPoints, exportLines, unionMembers, withDeclarations } from './declarations.js';
-import { httpLines, type OpenApi } from './http-lines.js';
-import { protobufLines } from './protobuf-lines.js';
-import { describeNode } from './running-node.js';
+import { statusOf } from '../../src/server/api/problem.ts';
+import type { ErrorCode } from '../../src/base/errors.ts';
+import { EXIT_CODES } from '../../src/cli/exit-code.ts';
+import { buildProgram } from '../../src/cli/program.ts';
+import { OPTIONS } from '../../src/server/config/options.ts';
+import { environmentName } from '../../src/server/config/option-names.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import { commandLines } from './command-lines.ts';
+import { entryPoints, exportLines, unionMembers, withDeclarations } from './declarations.ts';
+import { httpLines, type OpenApi } from './http-lines.ts';
+import { protobufLines } from './protobuf-lines.ts';
+import { describeNode } from './running-node.ts';
 
 const root = projectRoot();
 

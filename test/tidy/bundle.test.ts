@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { MUTATIONS } from '../../src/base/mutations.js';
-import { projectRoot } from './source-tree.js';
+import { MUTATIONS } from '../../src/base/mutations.ts';
+import { projectRoot } from './source-tree.ts';
 
 test("the server's bundle has no planted bug, and no means to plant one", () => {
   const bundle = path.join(projectRoot(), 'dist/bundle');

@@ -1,5 +1,5 @@
-import { importsOf } from './imports.js';
-import type { SourceTree } from './source-tree.js';
+import { importsOf } from './imports.ts';
+import type { SourceTree } from './source-tree.ts';
 
 type ImportGraph = ReadonlyMap<string, readonly string[]>;
 

@@ -1,11 +1,11 @@
 import path from 'node:path';
-import { scan } from './scan.js';
-import type { SourceTree } from './source-tree.js';
+import { scan } from './scan.ts';
+import type { SourceTree } from './source-tree.ts';
 
 export interface Import {
   readonly from: string;
   readonly line: number;
-  /** As written, for example `../base/bytes.js` or `node:fs`. */
+  /** As written, for example `../base/bytes.ts` or `node:fs`. */
   readonly specifier: string;
   /**
    * The module of the tree that it names; null for packages, Node's own modules and generated code.
@@ -49,8 +49,8 @@ function isTypeStatement(before: string): boolean {
 // `workers/x.js` without dots names a file from the root, `dist/workers/x.js` what is built from
 // it.
 function resolve(from: string, specifier: string, tree: SourceTree): string | null {
-  if (!specifier.endsWith('.js')) return null;
-  const stem = specifier.replace(/\.js$/, '');
+  const stem = specifier.replace(/\.(?:js|tsx?)$/, '');
+  if (stem === specifier) return null;
   const places = [path.posix.join(path.posix.dirname(from), stem), path.posix.normalize(stem.replace(/^dist\//, ''))];
   const candidates = places.flatMap((place) => [`${place}.ts`, `${place}.tsx`]);
   return candidates.find((candidate) => tree.has(candidate)) ?? null;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { projectRoot } from './source-tree.js';
+import { projectRoot } from './source-tree.ts';
 
 function read(file: string): unknown {
   return JSON.parse(fs.readFileSync(path.join(projectRoot(), file), 'utf8'));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import { projectRoot } from './source-tree.js';
+import { projectRoot } from './source-tree.ts';
 
 const page = fs.readFileSync(path.join(projectRoot(), 'src/ARCHITECTURE.md'), 'utf8');
 const section = /^## Layers\n(.*?)^## /ms.exec(page)?.[1] ?? '';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { projectRoot } from './source-tree.js';
+import { projectRoot } from './source-tree.ts';
 
 /** Where Cairn is not installed, these fetch and run the package `cairn` of the registry, which is not ours. */
 const FETCHES_BY_NAME =

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from './source-tree.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from './source-tree.ts';
 
 test('the first install refuses a lock file that lacks a dependency of package.json', (t) => {
   const root = temporaryDirectory(t);

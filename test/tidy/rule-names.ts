@@ -1,5 +1,5 @@
-import { lineOf } from './scan.js';
-import type { SourceTree } from './source-tree.js';
+import { lineOf } from './scan.ts';
+import type { SourceTree } from './source-tree.ts';
 
 const NAME = '[a-z0-9]+(?:-[a-z0-9]+)+';
 const CITED = new RegExp(`\\b[Rr]ules?\\s+\`?(${NAME}(?:(?:,\\s+|\\s+and\\s+|\\s+or\\s+)${NAME})*)`, 'g');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { importCycles } from './import-cycles.js';
-import { ruleNames, ruleNameViolations } from './rule-names.js';
+import { importCycles } from './import-cycles.ts';
+import { ruleNames, ruleNameViolations } from './rule-names.ts';
 import {
   ambiguousExports,
   arrowViolations,
@@ -10,8 +10,8 @@ import {
   deadModules,
   strayTopLevel,
   unevenTests,
-} from './rules.js';
-import type { SourceTree } from './source-tree.js';
+} from './rules.ts';
+import type { SourceTree } from './source-tree.ts';
 
 // Each rule finds what is planted, and nothing in the same tree without it.
 
@@ -20,16 +20,16 @@ function treeOf(files: Readonly<Record<string, string>>): SourceTree {
 }
 
 const clean = treeOf({
-  'src/main.ts': `import { Engine } from './storage/engine/engine.js';\nimport { disk } from './platform/node-disk.js';\nimport './replication/groups/group.js';\nnew Engine(disk);`,
-  'src/cli/cairn.ts': `await import('../main.js');`,
+  'src/main.ts': `import { Engine } from './storage/engine/engine.ts';\nimport { disk } from './platform/node-disk.ts';\nimport './replication/groups/group.ts';\nnew Engine(disk);`,
+  'src/cli/cairn.ts': `await import('../main.ts');`,
   'src/client/index.ts': `export const client = 1;`,
-  'src/storage/engine/engine.ts': `import { merge } from '../lsm/merge.js';\nexport class Engine {}`,
-  'src/storage/lsm/merge.ts': `import type { Bytes } from '../../base/bytes.js';\nexport const merge = 1;`,
+  'src/storage/engine/engine.ts': `import { merge } from '../lsm/merge.ts';\nexport class Engine {}`,
+  'src/storage/lsm/merge.ts': `import type { Bytes } from '../../base/bytes.ts';\nexport const merge = 1;`,
   'src/base/bytes.ts': `export type Bytes = Uint8Array;`,
   'src/platform/node-disk.ts': `import fs from 'node:fs';\nexport const disk = fs;\nsetTimeout(() => Date.now(), 1);`,
-  'src/replication/groups/group.ts': `import type { Engine } from '../../storage/engine/engine.js';\nexport const group = 1;`,
-  'workers/lsm-worker.ts': `import '../src/storage/lsm/merge.js';`,
-  'src/console/main.tsx': `import type { Bytes } from '../base/bytes.js';\nimport './view.js';\nsetTimeout(() => {}, 1);`,
+  'src/replication/groups/group.ts': `import type { Engine } from '../../storage/engine/engine.ts';\nexport const group = 1;`,
+  'workers/lsm-worker.ts': `import '../src/storage/lsm/merge.ts';`,
+  'src/console/main.tsx': `import type { Bytes } from '../base/bytes.ts';\nimport './view.tsx';\nsetTimeout(() => {}, 1);`,
   'src/console/view.tsx': `export const view = 1;`,
 });
 
@@ -43,28 +43,28 @@ test('a clean tree breaks no rule', () => {
 });
 
 const ARROWS: readonly (readonly [string, string, string])[] = [
-  ['an import upward', 'src/storage/lsm/x.ts', `import { Engine } from '../engine/engine.js';`],
-  ['a type imported upward', 'src/base/x.ts', `import type { merge } from '../storage/lsm/merge.js';`],
-  ['an export upward', 'src/storage/engine/x.ts', `export { group } from '../../replication/groups/group.js';`],
-  ['a lazy import upward', 'src/storage/engine/x.ts', `await import('../../replication/groups/group.js');`],
-  ['an import for its effect upward', 'src/storage/engine/x.ts', `import '../../replication/groups/group.js';`],
-  ['an import over several lines', 'src/storage/lsm/x.ts', `import {\n  Engine,\n} from '../engine/engine.js';`],
-  ['an import between siblings', 'src/storage/log/x.ts', `import '../engine/engine.js';`],
-  ['platform imported below main', 'src/storage/engine/x.ts', `import '../../platform/node-disk.js';`],
-  ['platform imported by the API', 'src/server/api/x.ts', `import '../../platform/node-disk.js';`],
-  ['platform importing the groups', 'src/platform/x.ts', `import '../replication/groups/group.js';`],
-  ['a worker imported', 'src/main.ts', `import '../workers/lsm-worker.js';`],
-  ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/replication/groups/group.js';`],
-  ['the client on the engine', 'src/client/x.ts', `import '../storage/engine/engine.js';`],
-  ['the engine on the client', 'src/storage/engine/x.ts', `import '../../client/index.js';`],
-  ['a feed on the client', 'src/streams/feeds/x.ts', `import '../../client/index.js';`],
-  ['a mirror on more than the connection', 'src/streams/mirror/x.ts', `import '../../client/index.js';`],
-  ['main on the command line', 'src/main.ts', `import './cli/cairn.js';`],
-  ['code of a node in the console', 'src/console/x.ts', `import { merge } from '../storage/lsm/merge.js';`],
-  ['code of a node beside its types', 'src/console/x.ts', `import { type Bytes } from '../base/bytes.js';`],
-  ['code of a node in a folder for browsers', 'src/client/management/x.ts', `import { b } from '../../base/bytes.js';`],
-  ['the console in a node', 'src/server/api/x.ts', `import { view } from '../../console/view.js';`],
-  ['a folder in no layer', 'src/things/x.ts', `import '../base/bytes.js';`],
+  ['an import upward', 'src/storage/lsm/x.ts', `import { Engine } from '../engine/engine.ts';`],
+  ['a type imported upward', 'src/base/x.ts', `import type { merge } from '../storage/lsm/merge.ts';`],
+  ['an export upward', 'src/storage/engine/x.ts', `export { group } from '../../replication/groups/group.ts';`],
+  ['a lazy import upward', 'src/storage/engine/x.ts', `await import('../../replication/groups/group.ts');`],
+  ['an import for its effect upward', 'src/storage/engine/x.ts', `import '../../replication/groups/group.ts';`],
+  ['an import over several lines', 'src/storage/lsm/x.ts', `import {\n  Engine,\n} from '../engine/engine.ts';`],
+  ['an import between siblings', 'src/storage/log/x.ts', `import '../engine/engine.ts';`],
+  ['platform imported below main', 'src/storage/engine/x.ts', `import '../../platform/node-disk.ts';`],
+  ['platform imported by the API', 'src/server/api/x.ts', `import '../../platform/node-disk.ts';`],
+  ['platform importing the groups', 'src/platform/x.ts', `import '../replication/groups/group.ts';`],
+  ['a worker imported', 'src/main.ts', `import '../workers/lsm-worker.ts';`],
+  ['a worker that reaches above the engine', 'workers/x.ts', `import '../src/replication/groups/group.ts';`],
+  ['the client on the engine', 'src/client/x.ts', `import '../storage/engine/engine.ts';`],
+  ['the engine on the client', 'src/storage/engine/x.ts', `import '../../client/index.ts';`],
+  ['a feed on the client', 'src/streams/feeds/x.ts', `import '../../client/index.ts';`],
+  ['a mirror on more than the connection', 'src/streams/mirror/x.ts', `import '../../client/index.ts';`],
+  ['main on the command line', 'src/main.ts', `import './cli/cairn.ts';`],
+  ['code of a node in the console', 'src/console/x.ts', `import { merge } from '../storage/lsm/merge.ts';`],
+  ['code of a node beside its types', 'src/console/x.ts', `import { type Bytes } from '../base/bytes.ts';`],
+  ['code of a node in a folder for browsers', 'src/client/management/x.ts', `import { b } from '../../base/bytes.ts';`],
+  ['the console in a node', 'src/server/api/x.ts', `import { view } from '../../console/view.tsx';`],
+  ['a folder in no layer', 'src/things/x.ts', `import '../base/bytes.ts';`],
 ];
 for (const [name, file, source] of ARROWS) {
   test(`the arrow rule finds ${name}`, () => {
@@ -74,15 +74,15 @@ for (const [name, file, source] of ARROWS) {
 
 test('the arrow rule finds platform importing the streams or the database', () => {
   for (const layer of ['streams/backup', 'database/access']) {
-    const tree = treeOf({ 'src/platform/x.ts': `import '../${layer}/y.js';`, [`src/${layer}/y.ts`]: '' });
+    const tree = treeOf({ 'src/platform/x.ts': `import '../${layer}/y.ts';`, [`src/${layer}/y.ts`]: '' });
     assert.equal(arrowViolations(tree).length, 1);
   }
 });
 
 test('the cycle rule finds a cycle that a type closes, and accepts two ways to one module', () => {
-  const files = { 'src/a.ts': `import './b.js';\nimport './c.js';`, 'src/b.ts': `import './c.js';` };
+  const files = { 'src/a.ts': `import './b.ts';\nimport './c.ts';`, 'src/b.ts': `import './c.ts';` };
   assert.deepEqual(importCycles(treeOf({ ...files, 'src/c.ts': '' })), []);
-  assert.deepEqual(importCycles(treeOf({ ...files, 'src/c.ts': `import type { A } from './a.js';` })), [
+  assert.deepEqual(importCycles(treeOf({ ...files, 'src/c.ts': `import type { A } from './a.ts';` })), [
     'src/a.ts -> src/b.ts -> src/c.ts -> src/a.ts',
   ]);
 });
@@ -92,13 +92,13 @@ test('the arrow rule finds sources that use tests and benchmarks', () => {
     ...clean,
     ['test/oracle.ts', 'export {};'],
     ['bench/rows.ts', 'export {};'],
-    ['src/storage/engine/x.ts', `import '../../../test/oracle.js';\nimport '../../../bench/rows.js';`],
+    ['src/storage/engine/x.ts', `import '../../../test/oracle.ts';\nimport '../../../bench/rows.ts';`],
   ]);
   assert.equal(arrowViolations(planted).length, 2);
 });
 
 test('the arrow rule is not misled by comments and strings', () => {
-  const source = `// import '../engine/engine.js'\n/* from '../engine/engine.js' */\nexport const text = "import '../engine/engine.js'";\nexport const t = \`\${1} from '../engine/engine.js'\`;`;
+  const source = `// import '../engine/engine.ts'\n/* from '../engine/engine.ts' */\nexport const text = "import '../engine/engine.ts'";\nexport const t = \`\${1} from '../engine/engine.ts'\`;`;
   assert.deepEqual(arrowViolations(withFile('src/storage/lsm/x.ts', source)), []);
 });
 
@@ -111,14 +111,14 @@ test('the dead-module rule finds a module that nobody imports', () => {
 test('the dead-module rule finds modules that import only each other', () => {
   const planted = new Map([
     ...clean,
-    ['src/storage/lsm/x.ts', `import './y.js';`],
-    ['src/storage/lsm/y.ts', `import './x.js';`],
+    ['src/storage/lsm/x.ts', `import './y.ts';`],
+    ['src/storage/lsm/y.ts', `import './x.ts';`],
   ]);
   assert.equal(deadModules(planted).length, 2);
 });
 
 test('the dead-module rule does not take a test for a user', () => {
-  const planted = new Map([...clean, ['src/storage/lsm/x.ts', ''], ['test/lsm/x.test.ts', `import './x.js';`]]);
+  const planted = new Map([...clean, ['src/storage/lsm/x.ts', ''], ['test/lsm/x.test.ts', `import './x.ts';`]]);
   assert.equal(deadModules(planted).length, 1);
 });
 
@@ -131,7 +131,7 @@ test('the dead-module rule finds a test helper without a test', () => {
 test('the dead-module rule follows paths given to new URL', () => {
   const planted = new Map([
     ...clean,
-    ['test/a.test.ts', `fork(new URL('./child.js', import.meta.url));`],
+    ['test/a.test.ts', `fork(new URL('./child.ts', import.meta.url));`],
     ['test/child.ts', ''],
   ]);
   assert.deepEqual(deadModules(planted), []);

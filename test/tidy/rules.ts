@@ -1,9 +1,9 @@
 import path from 'node:path';
-import { importsOf } from './imports.js';
-import type { Import } from './imports.js';
-import { LAYERS } from './layers.js';
-import { lineOf, scan } from './scan.js';
-import type { SourceTree } from './source-tree.js';
+import { importsOf } from './imports.ts';
+import type { Import } from './imports.ts';
+import { LAYERS } from './layers.ts';
+import { lineOf, scan } from './scan.ts';
+import type { SourceTree } from './source-tree.ts';
 
 // Each rule takes the sources and returns one sentence for each violation.
 

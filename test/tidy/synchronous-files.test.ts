@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { scan } from './scan.js';
-import { projectRoot, readSourceTree } from './source-tree.js';
+import { scan } from './scan.ts';
+import { projectRoot, readSourceTree } from './source-tree.ts';
 
 /** Calls of `node:fs` and `node:child_process`, Cairn's wrappers of them, and the blocking half of a `Disk`. */
 const SYNCHRONOUS_CALL =

@@ -4,8 +4,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { temporaryDirectory } from '../integration/data-directory.js';
-import { projectRoot } from './source-tree.js';
+import { temporaryDirectory } from '../integration/data-directory.ts';
+import { projectRoot } from './source-tree.ts';
 
 const REPORTER = './scripts/test-missing.mjs';
 const { ALLOWED_SKIPS } = (await import(pathToFileURL(path.join(projectRoot(), REPORTER)).href)) as {

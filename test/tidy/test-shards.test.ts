@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { projectRoot } from './source-tree.js';
+import { projectRoot } from './source-tree.ts';
 
 interface TestShards {
   readonly SHARD_COUNT: number;

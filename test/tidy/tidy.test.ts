@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { importCycles } from './import-cycles.js';
+import { importCycles } from './import-cycles.ts';
 import {
   ambiguousExports,
   arrowViolations,
@@ -11,9 +11,9 @@ import {
   deadModules,
   strayTopLevel,
   unevenTests,
-} from './rules.js';
-import { ruleNames, ruleNameViolations } from './rule-names.js';
-import { projectRoot, readSourceTree } from './source-tree.js';
+} from './rules.ts';
+import { ruleNames, ruleNameViolations } from './rule-names.ts';
+import { projectRoot, readSourceTree } from './source-tree.ts';
 
 const root = projectRoot();
 const tree = readSourceTree(root);

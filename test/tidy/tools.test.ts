@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import test from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { projectRoot } from './source-tree.js';
+import { projectRoot } from './source-tree.ts';
 
 // A linter that finds no file to read is green too. So each tool of `npm run check`, with the
 // project's own configuration, must pass on a clean file and fail on a planted violation, naming

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { SETTINGS_FILES, settingsRevision } from '../../src/streams/backup/format/names.js';
-import { revisionToMs } from '../../src/base/times.js';
-import { until } from '../integration/data-directory.js';
-import { TODAY } from './builds.js';
-import { backupText, keyFlags } from './encryption.js';
-import type { Nodes } from './nodes.js';
-import type { State } from './stored-state.js';
-import { initAdmin } from './users.js';
+import { SETTINGS_FILES, settingsRevision } from '../../src/streams/backup/format/names.ts';
+import { revisionToMs } from '../../src/base/times.ts';
+import { until } from '../integration/data-directory.ts';
+import { TODAY } from './builds.ts';
+import { backupText, keyFlags } from './encryption.ts';
+import type { Nodes } from './nodes.ts';
+import type { State } from './stored-state.ts';
+import { initAdmin } from './users.ts';
 
 /** Resolves when the first full copy is whole, so later writes go into files of changes. */
 export async function startBackup(nodes: Nodes, address: string, key?: string): Promise<void> {

@@ -2,11 +2,11 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { buildCommit } from '../../bench/runner/commit-build.js';
-import { HIGHEST_VERSION } from '../../src/base/versions.js';
-import { CairnClient } from '../../src/client/index.js';
-import { projectRoot } from '../tidy/source-tree.js';
-import type { Release } from './releases.js';
+import { buildCommit } from '../../bench/runner/commit-build.ts';
+import { HIGHEST_VERSION } from '../../src/base/versions.ts';
+import { CairnClient } from '../../src/client/index.ts';
+import { projectRoot } from '../tidy/source-tree.ts';
+import type { Release } from './releases.ts';
 
 /** The cluster version from which a release has a feature that these tests use. */
 const FIRST_VERSIONS = {

@@ -1,17 +1,17 @@
 // Checks running nodes against what write-data.ts has written. The checks write only keys with LATER,
 // so they can be repeated on the same nodes.
 import assert from 'node:assert/strict';
-import { LockHeldError, SchemaError, type CairnClient } from '../../src/client/index.js';
-import { TIMEOUT_MS } from '../integration/data-directory.js';
-import { assertRestored, restore } from './backups.js';
-import { TODAY } from './builds.js';
-import { checkEtcdKeys, checkLeaseRevocation } from './etcd.js';
-import { checkIndexes } from './indexes.js';
-import type { Nodes } from './nodes.js';
-import { readLayout } from './partition-counts.js';
-import { LATER, newestRevision, readEach, readState } from './stored-state.js';
-import { checkRestoredUsers, checkUsers } from './users.js';
-import { send, type Features, type Written } from './write-data.js';
+import { LockHeldError, SchemaError, type CairnClient } from '../../src/client/index.ts';
+import { TIMEOUT_MS } from '../integration/data-directory.ts';
+import { assertRestored, restore } from './backups.ts';
+import { TODAY } from './builds.ts';
+import { checkEtcdKeys, checkLeaseRevocation } from './etcd.ts';
+import { checkIndexes } from './indexes.ts';
+import type { Nodes } from './nodes.ts';
+import { readLayout } from './partition-counts.ts';
+import { LATER, newestRevision, readEach, readState } from './stored-state.ts';
+import { checkRestoredUsers, checkUsers } from './users.ts';
+import { send, type Features, type Written } from './write-data.ts';
 
 export async function checkData(nodes: Nodes, written: Written): Promise<void> {
   const client = nodes.client(TODAY);

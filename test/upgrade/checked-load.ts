@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { CairnClient } from '../../src/client/index.js';
-import { until } from '../integration/data-directory.js';
-import type { Nodes } from './nodes.js';
-import { LATER } from './stored-state.js';
-import { send } from './write-data.js';
+import type { CairnClient } from '../../src/client/index.ts';
+import { until } from '../integration/data-directory.ts';
+import type { Nodes } from './nodes.ts';
+import { LATER } from './stored-state.ts';
+import { send } from './write-data.ts';
 
 const PREFIX = `${LATER}load:`;
 /** They lie in several partitions. */

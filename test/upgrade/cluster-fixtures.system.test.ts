@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { LOWEST_VERSION } from '../../src/base/versions.js';
-import { TODAY } from './builds.js';
-import { checkCluster, checkSettled, CLUSTER_FIXTURES, namesOf, unpackCluster } from './cluster-fixtures.js';
-import { checkNeedsUpgrade, identityOf, killAtIdentity, UPGRADE_DATA } from './upgrade-data.js';
+import { LOWEST_VERSION } from '../../src/base/versions.ts';
+import { TODAY } from './builds.ts';
+import { checkCluster, checkSettled, CLUSTER_FIXTURES, namesOf, unpackCluster } from './cluster-fixtures.ts';
+import { checkNeedsUpgrade, identityOf, killAtIdentity, UPGRADE_DATA } from './upgrade-data.ts';
 
 /** The lowest version, and the split in which the nodes have different partition counts. */
 const KILLED = ['cluster-0.1.1', 'cluster-0.5.0-switched'];

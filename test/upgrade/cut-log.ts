@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { alignUp } from '../../src/storage/log/format.js';
-import { TODAY, type Build } from './builds.js';
-import { nodesOf } from './nodes.js';
+import { alignUp } from '../../src/storage/log/format.ts';
+import { TODAY, type Build } from './builds.ts';
+import { nodesOf } from './nodes.ts';
 
 export async function cutLogAcrossUpgrade(t: TestContext, old: Build): Promise<void> {
   const nodes = await nodesOf(t, ['n1']);

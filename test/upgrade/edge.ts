@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../integration/data-directory.js';
-import { hasFeature, TODAY, type Build } from './builds.js';
-import { Nodes } from './nodes.js';
-import { LATER, storedOf, type State } from './stored-state.js';
-import { UPGRADE_DATA } from './upgrade-data.js';
+import { until } from '../integration/data-directory.ts';
+import { hasFeature, TODAY, type Build } from './builds.ts';
+import { Nodes } from './nodes.ts';
+import { LATER, storedOf, type State } from './stored-state.ts';
+import { UPGRADE_DATA } from './upgrade-data.ts';
 
 const PREFIX = 'table:';
 

@@ -1,15 +1,15 @@
 // From version 11 on, the directory and the backup of a fixture are encrypted. Their key lies beside them.
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { EncryptedTarget } from '../../src/streams/backup/encrypted-target.js';
-import { ownerOf } from '../../src/streams/backup/ownership.js';
-import { keyIdText } from '../../src/base/key-id.js';
-import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
-import { Keyring } from '../../src/encoding/codec/keyring.js';
-import { openTarget } from '../../src/platform/backup/open-target.js';
-import { NodeClock } from '../../src/platform/node-clock.js';
-import { NodeRandom } from '../../src/platform/node-random.js';
-import { testKey } from '../encoding/codec/test-keys.js';
+import { EncryptedTarget } from '../../src/streams/backup/encrypted-target.ts';
+import { ownerOf } from '../../src/streams/backup/ownership.ts';
+import { keyIdText } from '../../src/base/key-id.ts';
+import { keyLine } from '../../src/encoding/codec/encryption-keys.ts';
+import { Keyring } from '../../src/encoding/codec/keyring.ts';
+import { openTarget } from '../../src/platform/backup/open-target.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
+import { NodeRandom } from '../../src/platform/node-random.ts';
+import { testKey } from '../encoding/codec/test-keys.ts';
 
 const KEY = testKey(11);
 export const FIXTURE_KEY_NAME = keyIdText(KEY.id);

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.js';
-import { ALL_ETCD_KEYS } from '../../src/database/commands/etcd/layout.js';
-import { changes, LEASE, LIST, listed, type Listed } from '../cli/commands/etcd/keyspace-node.js';
-import { TODAY, type Build } from './builds.js';
-import type { Nodes } from './nodes.js';
+import type { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.ts';
+import { ALL_ETCD_KEYS } from '../../src/database/commands/etcd/layout.ts';
+import { changes, LEASE, LIST, listed, type Listed } from '../cli/commands/etcd/keyspace-node.ts';
+import { TODAY, type Build } from './builds.ts';
+import type { Nodes } from './nodes.ts';
 
 type Write = (write: Parameters<typeof writeEtcd>[1]) => ReturnType<typeof writeEtcd>;
 

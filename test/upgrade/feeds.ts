@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Webhook } from 'standardwebhooks';
-import type { FeedJson, StoredFeedJson } from '../../src/base/feed-json.js';
-import { until } from '../integration/data-directory.js';
-import { startReceiver, type Receiver } from '../platform/sinks/receiver.js';
-import type { Nodes } from './nodes.js';
-import { LATER, type State } from './stored-state.js';
+import type { FeedJson, StoredFeedJson } from '../../src/base/feed-json.ts';
+import { until } from '../integration/data-directory.ts';
+import { startReceiver, type Receiver } from '../platform/sinks/receiver.ts';
+import type { Nodes } from './nodes.ts';
+import { LATER, type State } from './stored-state.ts';
 
 const PATH = '/feeds/accounts';
 const PREFIX = 'log:account:';

@@ -1,6 +1,6 @@
 // The fixtures of one node are divided among three test files, because a file has a time limit.
 import { test } from 'node:test';
-import { checkFixture, fixtureNames } from './fixtures.js';
+import { checkFixture, fixtureNames } from './fixtures.ts';
 
 type Kind = 'before splits' | 'unsplit' | 'split';
 

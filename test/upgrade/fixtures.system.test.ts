@@ -1,3 +1,3 @@
-import { testFixtures } from './fixture-tests.js';
+import { testFixtures } from './fixture-tests.ts';
 
 testFixtures('before splits');

@@ -1,11 +1,11 @@
 // `--upgrade-data` trusts the operator to have stopped all nodes. These are the mistakes that an operator can make.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { TODAY, type Build } from './builds.js';
-import { checkCluster, checkSettled, namesOf, writeCluster, type ClusterShape } from './cluster-fixtures.js';
-import { nodesOf, type Nodes } from './nodes.js';
-import { LATER } from './stored-state.js';
-import { identityOf, UPGRADE_DATA } from './upgrade-data.js';
+import { TODAY, type Build } from './builds.ts';
+import { checkCluster, checkSettled, namesOf, writeCluster, type ClusterShape } from './cluster-fixtures.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
+import { LATER } from './stored-state.ts';
+import { identityOf, UPGRADE_DATA } from './upgrade-data.ts';
 
 const SHAPE: ClusterShape = { nodeCount: 3, fixedPartitions: 4, partitions: 4 };
 

@@ -1,11 +1,11 @@
 // Index rows are stored data too. If a later build encoded a value in another way, it would look for
 // old rows in the wrong place, and queries would lose keys without an error.
 import assert from 'node:assert/strict';
-import type { IndexJson } from '../../src/base/query-json.js';
-import type { QueryPageJson } from '../../sim/checkers/queries/request-json.js';
-import type { CairnClient } from '../../src/client/index.js';
-import { until } from '../integration/data-directory.js';
-import type { Nodes } from './nodes.js';
+import type { IndexJson } from '../../src/base/query-json.ts';
+import type { QueryPageJson } from '../../sim/checkers/queries/request-json.ts';
+import type { CairnClient } from '../../src/client/index.ts';
+import { until } from '../integration/data-directory.ts';
+import type { Nodes } from './nodes.ts';
 
 const INDEXES = { 'by-a': ['a', 'n'], 'by-tags': ['tags[]'] };
 const LONG = 'x'.repeat(300);

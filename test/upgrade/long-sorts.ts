@@ -2,8 +2,8 @@
 // from both builds.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { TODAY, type Build } from './builds.js';
-import { nodesOf } from './nodes.js';
+import { TODAY, type Build } from './builds.ts';
+import { nodesOf } from './nodes.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `page:${10 + i}`);
 const STEM = 'x'.repeat(256);

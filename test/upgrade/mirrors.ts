@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { until } from '../integration/data-directory.js';
-import { TODAY, type Build } from './builds.js';
-import { checkLeaseRevocation, enableWithLease, writeEtcdKeys } from './etcd.js';
-import { nodesOf, type Nodes } from './nodes.js';
+import { until } from '../integration/data-directory.ts';
+import { TODAY, type Build } from './builds.ts';
+import { checkLeaseRevocation, enableWithLease, writeEtcdKeys } from './etcd.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
 
 const NODE = ['n1'];
 const PREFIX = 'item:';

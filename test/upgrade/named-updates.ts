@@ -2,9 +2,9 @@
 // upgrade, as must the updates that a current node forwards to a leader of that release.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { CairnClient } from '../../src/client/index.js';
-import { TODAY, type Build } from './builds.js';
-import { nodesOf, type Nodes } from './nodes.js';
+import type { CairnClient } from '../../src/client/index.ts';
+import { TODAY, type Build } from './builds.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 /** So many keys have leaders on every node. */

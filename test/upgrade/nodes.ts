@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { LaunchedProcess, type Ended } from '../../bench/runner/launched-process.js';
-import { Loopback } from '../../bench/runner/loopback.js';
-import type { CairnClient } from '../../src/client/index.js';
-import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
-import '../platform/backup/no-aws.js';
-import { nodeJsOf, type Build } from './builds.js';
+import { LaunchedProcess, type Ended } from '../../bench/runner/launched-process.ts';
+import { Loopback } from '../../bench/runner/loopback.ts';
+import type { CairnClient } from '../../src/client/index.ts';
+import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
+import { nodeJsOf, type Build } from './builds.ts';
 
 const PORTS = ['http', 'management', 'client', 'peer'] as const;
 const MAX_NODES = 6;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { SplitStatus } from '../../src/base/split-json.js';
-import { until } from '../integration/data-directory.js';
-import { hasFeature, TODAY, type Build } from './builds.js';
-import { nodesOf, type Nodes } from './nodes.js';
+import type { SplitStatus } from '../../src/base/split-json.ts';
+import { until } from '../integration/data-directory.ts';
+import { hasFeature, TODAY, type Build } from './builds.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
 
 const PARTITIONS_OF_SIX = 16;
 

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { afterwards, listing } from '../integration/data-directory.js';
-import { assertRestored, backUpTo, restore, startBackup } from './backups.js';
-import { TODAY, type Build } from './builds.js';
-import { checkData } from './check-data.js';
-import { CheckedLoad } from './checked-load.js';
-import { FIXTURE_KEY_NAME } from './encryption.js';
-import { checkLeaseRevocation } from './etcd.js';
-import { RunningFeeds } from './feeds.js';
-import { checkIndexes, writeIndexes } from './indexes.js';
-import { nodesOf, type Nodes } from './nodes.js';
-import { doublePartitions } from './partition-counts.js';
-import { LATER, newestRevision, readState } from './stored-state.js';
-import { checkNeedsUpgrade, untilVersion } from './upgrade-data.js';
-import type { Written } from './write-data.js';
+import { afterwards, listing } from '../integration/data-directory.ts';
+import { assertRestored, backUpTo, restore, startBackup } from './backups.ts';
+import { TODAY, type Build } from './builds.ts';
+import { checkData } from './check-data.ts';
+import { CheckedLoad } from './checked-load.ts';
+import { FIXTURE_KEY_NAME } from './encryption.ts';
+import { checkLeaseRevocation } from './etcd.ts';
+import { RunningFeeds } from './feeds.ts';
+import { checkIndexes, writeIndexes } from './indexes.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
+import { doublePartitions } from './partition-counts.ts';
+import { LATER, newestRevision, readState } from './stored-state.ts';
+import { checkNeedsUpgrade, untilVersion } from './upgrade-data.ts';
+import type { Written } from './write-data.ts';
 
 /**
  * Starts the stopped nodes of a release, and takes them to today's build, back, and forward for good.

@@ -1,9 +1,9 @@
 // A patch with a run id is interrupted at each stage of an upgrade, and must still patch each key once.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { TODAY, type Build } from './builds.js';
-import { nodesOf } from './nodes.js';
-import { splitInto } from './partition-counts.js';
+import { TODAY, type Build } from './builds.ts';
+import { nodesOf } from './nodes.ts';
+import { splitInto } from './partition-counts.ts';
 
 const KEYS = 500;
 const CHANGE = { prefix: 'mail:', patch: [{ op: 'add', path: '/tags/-', value: 'late' }] };

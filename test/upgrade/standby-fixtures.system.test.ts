@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TODAY } from './builds.js';
-import { promote } from './mirrors.js';
-import { checkRetries, STANDBY_FIXTURES, unpackStandby } from './standby-fixtures.js';
-import { readState } from './stored-state.js';
+import { TODAY } from './builds.ts';
+import { promote } from './mirrors.ts';
+import { checkRetries, STANDBY_FIXTURES, unpackStandby } from './standby-fixtures.ts';
+import { readState } from './stored-state.ts';
 
 for (const name of Object.keys(STANDBY_FIXTURES)) {
   // A forced promotion copies no records, so the answers come from the rows that the release has stored.

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { afterwards } from '../integration/data-directory.js';
-import { buildOf, TODAY } from './builds.js';
-import { packFixture, unpackFixture } from './fixtures.js';
-import { promote } from './mirrors.js';
-import { Nodes, nodesOf } from './nodes.js';
-import { RELEASES } from './releases.js';
-import { readState, type State } from './stored-state.js';
-import { answeredOf, flush, send, type Answered } from './write-data.js';
+import { afterwards } from '../integration/data-directory.ts';
+import { buildOf, TODAY } from './builds.ts';
+import { packFixture, unpackFixture } from './fixtures.ts';
+import { promote } from './mirrors.ts';
+import { Nodes, nodesOf } from './nodes.ts';
+import { RELEASES } from './releases.ts';
+import { readState, type State } from './stored-state.ts';
+import { answeredOf, flush, send, type Answered } from './write-data.ts';
 
 export interface WrittenStandby {
   readonly state: State;

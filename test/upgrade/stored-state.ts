@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { CairnClient, RawEntry } from '../../src/client/index.js';
+import type { CairnClient, RawEntry } from '../../src/client/index.ts';
 
 /** All that a reader learns of a key, as JSON can hold it. */
 export interface Stored {

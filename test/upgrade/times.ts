@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import type { QueryPageJson } from '../../sim/checkers/queries/request-json.js';
-import type { IndexJson } from '../../src/base/query-json.js';
-import { runCli } from '../cli/run-cli.js';
-import { TIMEOUT_MS, until } from '../integration/data-directory.js';
-import { startReceiver } from '../platform/sinks/receiver.js';
-import { TODAY, type Build } from './builds.js';
-import { nodesOf, type Nodes } from './nodes.js';
+import type { QueryPageJson } from '../../sim/checkers/queries/request-json.ts';
+import type { IndexJson } from '../../src/base/query-json.ts';
+import { runCli } from '../cli/run-cli.ts';
+import { TIMEOUT_MS, until } from '../integration/data-directory.ts';
+import { startReceiver } from '../platform/sinks/receiver.ts';
+import { TODAY, type Build } from './builds.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
 
 /** The project compiles without Temporal's types. */
 declare const Temporal: { Instant: { compare(a: string, b: string): number } };

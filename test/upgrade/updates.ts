@@ -2,9 +2,9 @@
 // version, even where every node that a call meets knows them.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { CairnClient } from '../../src/client/index.js';
-import { TODAY, type Build } from './builds.js';
-import { nodesOf, type Nodes } from './nodes.js';
+import type { CairnClient } from '../../src/client/index.ts';
+import { TODAY, type Build } from './builds.ts';
+import { nodesOf, type Nodes } from './nodes.ts';
 
 const ROOM = 'room:{7}';
 const [PREFIX, COUNTER] = [`${ROOM}:message:`, `${ROOM}:last`];

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import type { NodeIdentity } from '../../src/replication/cluster/members/node-identity.js';
-import { listing, TIMEOUT_MS, until } from '../integration/data-directory.js';
-import { TODAY } from './builds.js';
-import type { Nodes } from './nodes.js';
+import type { NodeIdentity } from '../../src/replication/cluster/members/node-identity.ts';
+import { listing, TIMEOUT_MS, until } from '../integration/data-directory.ts';
+import { TODAY } from './builds.ts';
+import type { Nodes } from './nodes.ts';
 
 export const UPGRADE_DATA = ['--upgrade-data'];
 

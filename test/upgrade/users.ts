@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../integration/data-directory.js';
-import type { Nodes } from './nodes.js';
+import { until } from '../integration/data-directory.ts';
+import type { Nodes } from './nodes.ts';
 
 export interface Users {
   /** Of `admin`, who may do everything. */

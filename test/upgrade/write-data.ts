@@ -4,19 +4,19 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { BatchOperation, BatchResult, CairnClient } from '../../src/client/index.js';
-import { until, valueOf } from '../integration/data-directory.js';
-import { backUpSettings, backUpTo, startBackup } from './backups.js';
-import { clientUrl, hasFeature, type Build } from './builds.js';
-import { writeEdge } from './edge.js';
-import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.js';
-import { enableWithLease, writeEtcdKeys, type EtcdKeys } from './etcd.js';
-import { writeFeed } from './feeds.js';
-import { writeIndexes } from './indexes.js';
-import type { Nodes } from './nodes.js';
-import { readLayout, splitInto, withoutAutomaticSplits, type Layout } from './partition-counts.js';
-import { newestRevision, readState, type State, type Stored } from './stored-state.js';
-import { writeUsers, type Users } from './users.js';
+import type { BatchOperation, BatchResult, CairnClient } from '../../src/client/index.ts';
+import { until, valueOf } from '../integration/data-directory.ts';
+import { backUpSettings, backUpTo, startBackup } from './backups.ts';
+import { clientUrl, hasFeature, type Build } from './builds.ts';
+import { writeEdge } from './edge.ts';
+import { FIXTURE_KEY_NAME, keyFlags, writeKeyFile } from './encryption.ts';
+import { enableWithLease, writeEtcdKeys, type EtcdKeys } from './etcd.ts';
+import { writeFeed } from './feeds.ts';
+import { writeIndexes } from './indexes.ts';
+import type { Nodes } from './nodes.ts';
+import { readLayout, splitInto, withoutAutomaticSplits, type Layout } from './partition-counts.ts';
+import { newestRevision, readState, type State, type Stored } from './stored-state.ts';
+import { writeUsers, type Users } from './users.ts';
 
 /** What the data must show when it is opened. A fixture keeps this as JSON, so members are only ever added. */
 export interface Written {

@@ -1,11 +1,11 @@
 // Cairn's etcd port and etcd get the same gRPC requests, from the same generator, at their leaders.
-import { Prng } from '../../../sim/prng.js';
-import { KEY_COUNT, userKeyOf, VALUE_TEXT } from '../../runner/data-set.js';
-import { etcdGet, etcdPut } from '../../runner/etcd-requests.js';
-import { RequestSequence, type Request } from '../../runner/replay.js';
-import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
-import { interleave, type Contestant } from '../../runner/statistics.js';
-import { againstEtcd, startStores, type EtcdStore } from './stores.js';
+import { Prng } from '../../../sim/prng.ts';
+import { KEY_COUNT, userKeyOf, VALUE_TEXT } from '../../runner/data-set.ts';
+import { etcdGet, etcdPut } from '../../runner/etcd-requests.ts';
+import { RequestSequence, type Request } from '../../runner/replay.ts';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave, type Contestant } from '../../runner/statistics.ts';
+import { againstEtcd, startStores, type EtcdStore } from './stores.ts';
 
 interface Load {
   readonly name: string;

@@ -1,12 +1,12 @@
 // The first page of a list has the count of its whole range. Its cost must not grow with that range, although each
 // page follows a write that changes the count.
 import assert from 'node:assert/strict';
-import { VALUE_TEXT } from '../../runner/data-set.js';
-import { EtcdClient } from '../../runner/etcd-client.js';
-import type { Item } from '../../runner/etcd-requests.js';
-import type { Bar, Bench, Figure, Row, Series } from '../../runner/row.js';
-import { interleave, ratioFigure, type Contestant } from '../../runner/statistics.js';
-import { startCairnStore } from './stores.js';
+import { VALUE_TEXT } from '../../runner/data-set.ts';
+import { EtcdClient } from '../../runner/etcd-client.ts';
+import type { Item } from '../../runner/etcd-requests.ts';
+import type { Bar, Bench, Figure, Row, Series } from '../../runner/row.ts';
+import { interleave, ratioFigure, type Contestant } from '../../runner/statistics.ts';
+import { startCairnStore } from './stores.ts';
 
 const SIZES = [1_000_000, 10_000];
 const QUICK_SIZES = [2000, 1000];

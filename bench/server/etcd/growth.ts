@@ -1,11 +1,11 @@
 // Lists, watches and leases at two sizes. A rate that stays level shows that the work is linear.
 import assert from 'node:assert/strict';
-import { EtcdClient } from '../../runner/etcd-client.js';
-import { VALUE_TEXT } from '../../runner/data-set.js';
-import type { Item } from '../../runner/etcd-requests.js';
-import { putAll } from '../../runner/etcd.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { againstEtcd, forEachNumber, perSecond, startStores, type EtcdStore } from './stores.js';
+import { EtcdClient } from '../../runner/etcd-client.ts';
+import { VALUE_TEXT } from '../../runner/data-set.ts';
+import type { Item } from '../../runner/etcd-requests.ts';
+import { putAll } from '../../runner/etcd.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { againstEtcd, forEachNumber, perSecond, startStores, type EtcdStore } from './stores.ts';
 
 const SIZES = [10_000, 100_000];
 const QUICK_SIZES = [100, 1000];

@@ -1,10 +1,10 @@
 // Two real apiservers, one on Cairn and one on etcd. The watch cache is off for ConfigMaps, because the cache would
 // serve their lists without asking the store.
 import assert from 'node:assert/strict';
-import { KubeApiserver } from '../../runner/kube-apiserver.js';
-import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
-import { interleave } from '../../runner/statistics.js';
-import { againstEtcd, forEachNumber, perSecond, startStores } from './stores.js';
+import { KubeApiserver } from '../../runner/kube-apiserver.ts';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave } from '../../runner/statistics.ts';
+import { againstEtcd, forEachNumber, perSecond, startStores } from './stores.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const OBJECTS = 10_000;

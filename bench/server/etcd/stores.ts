@@ -1,10 +1,10 @@
-import { startCairnCluster } from '../../runner/cairn-cluster.js';
-import { readStatus, runCommand, startCairn } from '../../runner/cairn-node.js';
-import type { Item } from '../../runner/etcd-requests.js';
-import { Etcd, putAll } from '../../runner/etcd.js';
-import type { Target } from '../../runner/replay.js';
-import type { Bar, Bench, Figure, Series } from '../../runner/row.js';
-import { ratioFigure } from '../../runner/statistics.js';
+import { startCairnCluster } from '../../runner/cairn-cluster.ts';
+import { readStatus, runCommand, startCairn } from '../../runner/cairn-node.ts';
+import type { Item } from '../../runner/etcd-requests.ts';
+import { Etcd, putAll } from '../../runner/etcd.ts';
+import type { Target } from '../../runner/replay.ts';
+import type { Bar, Bench, Figure, Series } from '../../runner/row.ts';
+import { ratioFigure } from '../../runner/statistics.ts';
 
 /** A cluster that serves etcd's API. */
 export interface EtcdStore {

@@ -2,7 +2,7 @@
 // cgroup, so the limits of a container still apply.
 import fs from 'node:fs';
 import path from 'node:path';
-import { Unavailable } from '../../runner/row.js';
+import { Unavailable } from '../../runner/row.ts';
 
 /** The smallest quota that Linux accepts. A larger quota would make a node pause for longer. */
 const QUOTA_US = 1000;

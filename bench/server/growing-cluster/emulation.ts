@@ -4,15 +4,15 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCairnCluster, type CairnCluster } from '../../runner/cairn-cluster.js';
-import type { Bench } from '../../runner/row.js';
-import { sum } from '../../runner/statistics.js';
-import type { Round, Side } from './figures.js';
-import { LoadGenerator, type Sample } from './generator.js';
-import { BATCH_POLICY, stolenMs, type Host } from './host.js';
-import { readLayout, stableLayout } from './layout.js';
-import { fill, type Load } from './loads.js';
-import { SlowClock } from './slow-clock.js';
+import { startCairnCluster, type CairnCluster } from '../../runner/cairn-cluster.ts';
+import type { Bench } from '../../runner/row.ts';
+import { sum } from '../../runner/statistics.ts';
+import type { Round, Side } from './figures.ts';
+import { LoadGenerator, type Sample } from './generator.ts';
+import { BATCH_POLICY, stolenMs, type Host } from './host.ts';
+import { readLayout, stableLayout } from './layout.ts';
+import { fill, type Load } from './loads.ts';
+import { SlowClock } from './slow-clock.ts';
 
 const SLOWDOWN = 8;
 /** The sync of a fast SSD. */

@@ -1,8 +1,8 @@
 // Names the sides that are compared, turns their rounds into figures, and decides whether a figure counts.
-import { numberText } from '../../runner/report.js';
-import type { Bench, Figure, Series } from '../../runner/row.js';
-import { median, ratioFigure, sum } from '../../runner/statistics.js';
-import type { Load } from './loads.js';
+import { numberText } from '../../runner/report.ts';
+import type { Bench, Figure, Series } from '../../runner/row.ts';
+import { median, ratioFigure, sum } from '../../runner/statistics.ts';
+import type { Load } from './loads.ts';
 
 export interface Side {
   readonly name: string;

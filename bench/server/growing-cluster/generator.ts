@@ -1,15 +1,15 @@
 // Drives bench/load/routed-load.c against one cluster. The TypeScript client would take more CPU time than the nodes
 // leave, so this process encodes the requests, and the generator only routes and sends their bytes.
 import fs from 'node:fs';
-import { compiled } from '../../runner/c-program.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
-import { Child } from '../../runner/child.js';
-import { partitionOfKey } from '../../runner/partition-tags.js';
-import { sum } from '../../runner/statistics.js';
-import { BATCH_POLICY } from './host.js';
-import type { Layout } from './layout.js';
-import { LOAD_KEYS, type Load } from './loads.js';
-import { threadTimesOf, type ThreadTimes } from './thread-times.js';
+import { compiled } from '../../runner/c-program.ts';
+import type { CairnNode } from '../../runner/cairn-node.ts';
+import { Child } from '../../runner/child.ts';
+import { partitionOfKey } from '../../runner/partition-tags.ts';
+import { sum } from '../../runner/statistics.ts';
+import { BATCH_POLICY } from './host.ts';
+import type { Layout } from './layout.ts';
+import { LOAD_KEYS, type Load } from './loads.ts';
+import { threadTimesOf, type ThreadTimes } from './thread-times.ts';
 
 /** The size of the generator's `struct request`. */
 const RECORD_BYTES = 256;

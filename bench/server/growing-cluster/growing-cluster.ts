@@ -1,12 +1,12 @@
 // How many requests clusters of several sizes serve when each node has a machine of its own, as a multiple of three
 // nodes. emulation.ts explains how one machine stands in for nine. The sides take turns in each round, so a change in
 // the machine's speed affects all sides alike.
-import { buildForBench } from '../../runner/commit-build.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { Emulation } from './emulation.js';
-import { figuresAgainst, figuresOf, otherBaseline, progressText, sidesFor, type Round } from './figures.js';
-import { withHost } from './host.js';
-import { LOADS, type Load } from './loads.js';
+import { buildForBench } from '../../runner/commit-build.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { Emulation } from './emulation.ts';
+import { figuresAgainst, figuresOf, otherBaseline, progressText, sidesFor, type Round } from './figures.ts';
+import { withHost } from './host.ts';
+import { LOADS, type Load } from './loads.ts';
 
 async function compare(bench: Bench, load: Load, emulations: readonly Emulation[]): Promise<void> {
   if (!bench.quick) {

@@ -1,10 +1,10 @@
 // Prepares the machine on which the nodes are emulated, and restores it afterwards, also after Ctrl-C.
 import fs from 'node:fs';
-import { compiled } from '../../runner/c-program.js';
-import { Child, isInstalled, stopAll } from '../../runner/child.js';
-import { Unavailable } from '../../runner/row.js';
-import { sum } from '../../runner/statistics.js';
-import { CpuGroups } from './cpu-groups.js';
+import { compiled } from '../../runner/c-program.ts';
+import { Child, isInstalled, stopAll } from '../../runner/child.ts';
+import { Unavailable } from '../../runner/row.ts';
+import { sum } from '../../runner/statistics.ts';
+import { CpuGroups } from './cpu-groups.ts';
 
 /** Arguments of `chrt`. Under this policy the receiver of a packet does not preempt the sender, as between machines. */
 export const BATCH_POLICY = ['--batch', '0'];

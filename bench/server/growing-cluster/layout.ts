@@ -1,9 +1,9 @@
 // Reads which nodes lead and store each partition of a cluster.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { ClusterStatus } from '../../../src/base/cluster-json.js';
-import type { CairnCluster } from '../../runner/cairn-cluster.js';
-import { readStatus } from '../../runner/cairn-node.js';
+import type { ClusterStatus } from '../../../src/base/cluster-json.ts';
+import type { CairnCluster } from '../../runner/cairn-cluster.ts';
+import { readStatus } from '../../runner/cairn-node.ts';
 
 const POLL_MS = 500;
 const STABLE_POLLS = 10;

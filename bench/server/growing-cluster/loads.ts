@@ -1,9 +1,9 @@
 // The data of each cluster, the loads, and their bars.
-import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.js';
-import type { CairnCluster } from '../../runner/cairn-cluster.js';
-import { preload, rangeKeyOf, VALUE_TEXT } from '../../runner/data-set.js';
-import { partitionTags } from '../../runner/partition-tags.js';
-import type { Bar } from '../../runner/row.js';
+import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.ts';
+import type { CairnCluster } from '../../runner/cairn-cluster.ts';
+import { preload, rangeKeyOf, VALUE_TEXT } from '../../runner/data-set.ts';
+import { partitionTags } from '../../runner/partition-tags.ts';
+import type { Bar } from '../../runner/row.ts';
 
 export const LOAD_KEYS = 20_000;
 const RANGE_ITEMS = 100;

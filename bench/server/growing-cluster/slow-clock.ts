@@ -1,6 +1,6 @@
 // Controls the clock that bench/load/slow-clock.c shows to a set of nodes.
 import fs from 'node:fs';
-import { compiled } from '../../runner/c-program.js';
+import { compiled } from '../../runner/c-program.ts';
 
 export class SlowClock {
   /** The start of a command line whose program uses this clock. */

@@ -1,7 +1,7 @@
 // Reads the CPU time of a node by thread. `Child.cpuMs` counts in ticks of 10 ms, which is too coarse for a node that
 // gets 125 ms in a round.
 import fs from 'node:fs';
-import { sum } from '../../runner/statistics.js';
+import { sum } from '../../runner/statistics.ts';
 
 export interface ThreadTimes {
   readonly allMs: number;

@@ -1,12 +1,12 @@
 // Supervises the phases of the row `capacity`. The row takes an hour or more, so a phase that fails,
 // hangs or fills the disk must not cost the figures of the other phases.
 import path from 'node:path';
-import { diskSpaceSync } from '../../../src/platform/disk/disk-space.js';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { childrenCpuMs, stopAll } from '../../runner/child.js';
-import { diskBytes } from '../../runner/data-files.js';
-import { Unavailable, type Bench, type Figure } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
+import { diskSpaceSync } from '../../../src/platform/disk/disk-space.ts';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { childrenCpuMs, stopAll } from '../../runner/child.ts';
+import { diskBytes } from '../../runner/data-files.ts';
+import { Unavailable, type Bench, type Figure } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
 
 export const BYTES_PER_GB = 1e9;
 /** Enough for the node, its backup and the restored node: 49 GB for 30 million keys. */

@@ -3,9 +3,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterStatus } from '../../../src/base/cluster-json.js';
-import { binaryLoad, type BinaryLoadResult } from '../../runner/binary-load.js';
-import { compiled } from '../../runner/c-program.js';
+import type { ClusterStatus } from '../../../src/base/cluster-json.ts';
+import { binaryLoad, type BinaryLoadResult } from '../../runner/binary-load.ts';
+import { compiled } from '../../runner/c-program.ts';
 import {
   metric,
   readStatus,
@@ -14,14 +14,14 @@ import {
   startBackup,
   startCairn,
   type CairnNode,
-} from '../../runner/cairn-node.js';
-import { diskBytes } from '../../runner/data-files.js';
-import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
-import { ratioFigure } from '../../runner/statistics.js';
-import { BYTES_PER_GB, CapacityRun, gigabytes, stopwatch } from './capacity-run.js';
-import { compactingShare, provokeCompactions } from './compactions.js';
-import { ITEM_BYTES, shuffledIds, VALUE_BYTES } from './documents.js';
-import { cairnStore, LARGE_BATCHES, load } from './stores.js';
+} from '../../runner/cairn-node.ts';
+import { diskBytes } from '../../runner/data-files.ts';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
+import { ratioFigure } from '../../runner/statistics.ts';
+import { BYTES_PER_GB, CapacityRun, gigabytes, stopwatch } from './capacity-run.ts';
+import { compactingShare, provokeCompactions } from './compactions.ts';
+import { ITEM_BYTES, shuffledIds, VALUE_BYTES } from './documents.ts';
+import { cairnStore, LARGE_BATCHES, load } from './stores.ts';
 
 const PREFIX = 'key:';
 const BYTES_PER_MB = 1 << 20;

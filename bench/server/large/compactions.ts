@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { metric, type CairnNode } from '../../runner/cairn-node.js';
-import { shuffledIds } from './documents.js';
-import { cairnStore, LARGE_BATCHES, load } from './stores.js';
+import { metric, type CairnNode } from '../../runner/cairn-node.ts';
+import { shuffledIds } from './documents.ts';
+import { cairnStore, LARGE_BATCHES, load } from './stores.ts';
 
 /** This many keys fill half a memtable. */
 const OVERWRITE_STEP = 100_000;

@@ -1,6 +1,6 @@
 // The data of a large store: JSON values of 500 bytes, of which 300 are random text.
-import { Prng } from '../../../sim/prng.js';
-import { rangeKeyOf } from '../../runner/data-set.js';
+import { Prng } from '../../../sim/prng.ts';
+import { rangeKeyOf } from '../../runner/data-set.ts';
 
 export const VALUE_BYTES = 500;
 export const ITEM_BYTES = rangeKeyOf(0).length + VALUE_BYTES;

@@ -2,17 +2,17 @@
 // which the tables cannot compress. They are large, so that loading costs little.
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterStatus } from '../../../src/base/cluster-json.js';
-import { diskSpaceSync } from '../../../src/platform/disk/disk-space.js';
-import { neededBytes } from '../../../src/server/config/default-sizes.js';
-import { metric, readStatus, settle, startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { diskBytes } from '../../runner/data-files.js';
-import { localPort } from '../../runner/loopback.js';
-import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
-import { BYTES_PER_GB, stopwatch } from './capacity-run.js';
-import { checkValues, keyOf, load, PacedCalls, put, tally, valueOf, type Written } from './random-values.js';
-import { CACHE_FLAGS, CACHE_MB } from './stores.js';
+import type { ClusterStatus } from '../../../src/base/cluster-json.ts';
+import { diskSpaceSync } from '../../../src/platform/disk/disk-space.ts';
+import { neededBytes } from '../../../src/server/config/default-sizes.ts';
+import { metric, readStatus, settle, startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { diskBytes } from '../../runner/data-files.ts';
+import { localPort } from '../../runner/loopback.ts';
+import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
+import { BYTES_PER_GB, stopwatch } from './capacity-run.ts';
+import { checkValues, keyOf, load, PacedCalls, put, tally, valueOf, type Written } from './random-values.ts';
+import { CACHE_FLAGS, CACHE_MB } from './stores.ts';
 
 const MIB = 1 << 20;
 const DOCUMENTED_MB = neededBytes({ memtableSizeBytes: 100 * MIB, blockCacheSizeBytes: CACHE_MB * MIB }) / MIB;

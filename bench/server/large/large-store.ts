@@ -1,13 +1,13 @@
 // The rows `large-*`: one node whose data is six times its cache, beside etcd and MongoDB.
-import { Prng } from '../../../sim/prng.js';
-import { dropFromPageCache, withFilesCached } from '../../runner/data-files.js';
-import { RequestSequence, type Replayed } from '../../runner/replay.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../../runner/row.js';
-import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.js';
-import { largeCairn, largeEtcd, largeMongo, restartedEtcd, smallCairn, untilIdle } from './loaded-stores.js';
-import type { LoadedStore } from './loaded-stores.js';
-import { latencyAgainstEtcd, latencyBesideCompactions } from './response-times.js';
-import { GET, RANGE, YCSB, type Workload } from './workloads.js';
+import { Prng } from '../../../sim/prng.ts';
+import { dropFromPageCache, withFilesCached } from '../../runner/data-files.ts';
+import { RequestSequence, type Replayed } from '../../runner/replay.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../../runner/row.ts';
+import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.ts';
+import { largeCairn, largeEtcd, largeMongo, restartedEtcd, smallCairn, untilIdle } from './loaded-stores.ts';
+import type { LoadedStore } from './loaded-stores.ts';
+import { latencyAgainstEtcd, latencyBesideCompactions } from './response-times.ts';
+import { GET, RANGE, YCSB, type Workload } from './workloads.ts';
 
 /** V8 compiles the hot code in these rounds, and the cache fills. */
 const WARM_UP_ROUNDS = 5;

@@ -2,14 +2,14 @@
 // loaded when the first row needs it.
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { compiled } from '../../runner/c-program.js';
-import { settle, startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { Etcd } from '../../runner/etcd.js';
-import { startMongo } from '../../runner/mongodb.js';
-import type { Bench } from '../../runner/row.js';
-import { shuffledIds } from './documents.js';
-import { CACHE_MB, CACHE_FLAGS, cairnStore, etcdStore, LARGE_BATCHES, load, mongoStore } from './stores.js';
-import type { Batching, Store } from './stores.js';
+import { compiled } from '../../runner/c-program.ts';
+import { settle, startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { Etcd } from '../../runner/etcd.ts';
+import { startMongo } from '../../runner/mongodb.ts';
+import type { Bench } from '../../runner/row.ts';
+import { shuffledIds } from './documents.ts';
+import { CACHE_MB, CACHE_FLAGS, cairnStore, etcdStore, LARGE_BATCHES, load, mongoStore } from './stores.ts';
+import type { Batching, Store } from './stores.ts';
 
 /** A transaction of etcd has at most 128 operations, and Cairn gets the same batches. */
 const COMPARED_BATCHES: Batching = { keysPerBatch: 100, connections: 16 };

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import http from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CairnNode } from '../../runner/cairn-node.js';
+import type { CairnNode } from '../../runner/cairn-node.ts';
 
 const MIB = 1 << 20;
 const LOAD_CONNECTIONS = 8;

@@ -2,17 +2,17 @@
 // data catches up, a fourth node joins, and the fourth node is removed again.
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterStatus } from '../../../src/base/cluster-json.js';
-import { neededBytes } from '../../../src/server/config/default-sizes.js';
-import { compiled } from '../../runner/c-program.js';
-import { MANY_PARTITIONS } from '../../runner/cairn-cluster.js';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { localPort } from '../../runner/loopback.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
-import { stopwatch } from './capacity-run.js';
-import { shuffledIds } from './documents.js';
-import { CACHE_MB, CACHE_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
+import type { ClusterStatus } from '../../../src/base/cluster-json.ts';
+import { neededBytes } from '../../../src/server/config/default-sizes.ts';
+import { compiled } from '../../runner/c-program.ts';
+import { MANY_PARTITIONS } from '../../runner/cairn-cluster.ts';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { localPort } from '../../runner/loopback.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
+import { stopwatch } from './capacity-run.ts';
+import { shuffledIds } from './documents.ts';
+import { CACHE_MB, CACHE_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.ts';
 
 const MIB = 1 << 20;
 const DOCUMENTED_MB = neededBytes({ memtableSizeBytes: 100 * MIB, blockCacheSizeBytes: CACHE_MB * MIB }) / MIB;

@@ -1,15 +1,15 @@
 // Response times in the large store. GETs and PUTs of random keys arrive together at a fixed rate, so a stall counts
 // for each request that it delays.
 import path from 'node:path';
-import { Prng } from '../../../sim/prng.js';
-import { settle } from '../../runner/cairn-node.js';
-import { dropFromPageCache, withFilesCached } from '../../runner/data-files.js';
-import { replayAtRate, type Replayed, type Request } from '../../runner/replay.js';
-import type { Bar, Bench, Figure, Series } from '../../runner/row.js';
-import { ratioFigure } from '../../runner/statistics.js';
-import { compactingShare, provokeCompactions } from './compactions.js';
-import { documentOf } from './documents.js';
-import { largeCairn, restartedEtcd, untilIdle, type LoadedStore } from './loaded-stores.js';
+import { Prng } from '../../../sim/prng.ts';
+import { settle } from '../../runner/cairn-node.ts';
+import { dropFromPageCache, withFilesCached } from '../../runner/data-files.ts';
+import { replayAtRate, type Replayed, type Request } from '../../runner/replay.ts';
+import type { Bar, Bench, Figure, Series } from '../../runner/row.ts';
+import { ratioFigure } from '../../runner/statistics.ts';
+import { compactingShare, provokeCompactions } from './compactions.ts';
+import { documentOf } from './documents.ts';
+import { largeCairn, restartedEtcd, untilIdle, type LoadedStore } from './loaded-stores.ts';
 
 /** Of each operation. The rate must leave the slower store far from its limit. */
 const REQUESTS_PER_SECOND = 1000;

@@ -1,15 +1,15 @@
 // The row `short-prefix`: the ten items of a random order, in a store that is six times its cache.
 // The store has many partitions, because one partition leaves a prefix filter nothing to skip.
-import { Prng } from '../../../sim/prng.js';
-import { compiled } from '../../runner/c-program.js';
-import { MANY_PARTITIONS } from '../../runner/cairn-cluster.js';
-import { settle, startCairn } from '../../runner/cairn-node.js';
-import { withFilesCached } from '../../runner/data-files.js';
-import { RequestSequence, type Replayed, type Request } from '../../runner/replay.js';
-import type { Bench, Figure, Row, Series } from '../../runner/row.js';
-import { plainFigure, ratioFigure } from '../../runner/statistics.js';
-import { shuffledIds, VALUE_BYTES, type Document } from './documents.js';
-import { CACHE_FLAGS, cairnStore, LARGE_BATCHES, load, type Store } from './stores.js';
+import { Prng } from '../../../sim/prng.ts';
+import { compiled } from '../../runner/c-program.ts';
+import { MANY_PARTITIONS } from '../../runner/cairn-cluster.ts';
+import { settle, startCairn } from '../../runner/cairn-node.ts';
+import { withFilesCached } from '../../runner/data-files.ts';
+import { RequestSequence, type Replayed, type Request } from '../../runner/replay.ts';
+import type { Bench, Figure, Row, Series } from '../../runner/row.ts';
+import { plainFigure, ratioFigure } from '../../runner/statistics.ts';
+import { shuffledIds, VALUE_BYTES, type Document } from './documents.ts';
+import { CACHE_FLAGS, cairnStore, LARGE_BATCHES, load, type Store } from './stores.ts';
 
 const ITEMS_PER_ORDER = 10;
 const CONNECTIONS = 8;

@@ -1,16 +1,16 @@
 // Three nodes split one large partition, while HTTP clients read and write at a fixed rate and never retry.
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SplitProgress } from '../../../src/base/split-json.js';
-import { diskSpaceSync } from '../../../src/platform/disk/disk-space.js';
-import { startCairnCluster } from '../../runner/cairn-cluster.js';
-import { readStatus, settle, type CairnNode } from '../../runner/cairn-node.js';
-import { diskBytes } from '../../runner/data-files.js';
-import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.js';
-import { percentile, plainFigure, sum } from '../../runner/statistics.js';
-import { BYTES_PER_GB } from './capacity-run.js';
-import { call, checkValues, keyOf, load, PacedCalls, put, tally, valueOf, type Written } from './random-values.js';
-import { CACHE_FLAGS } from './stores.js';
+import type { SplitProgress } from '../../../src/base/split-json.ts';
+import { diskSpaceSync } from '../../../src/platform/disk/disk-space.ts';
+import { startCairnCluster } from '../../runner/cairn-cluster.ts';
+import { readStatus, settle, type CairnNode } from '../../runner/cairn-node.ts';
+import { diskBytes } from '../../runner/data-files.ts';
+import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.ts';
+import { percentile, plainFigure, sum } from '../../runner/statistics.ts';
+import { BYTES_PER_GB } from './capacity-run.ts';
+import { call, checkValues, keyOf, load, PacedCalls, put, tally, valueOf, type Written } from './random-values.ts';
+import { CACHE_FLAGS } from './stores.ts';
 
 const [GIGABYTES, QUICK_GIGABYTES] = [4, 0.1];
 /** The count that nine nodes get. */

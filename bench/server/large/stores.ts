@@ -1,14 +1,14 @@
 // The same four operations in the protocols of Cairn, etcd and MongoDB. Each store syncs a write to
 // its log before it responds.
 import type { Document as Command } from 'mongodb';
-import { Prng } from '../../../sim/prng.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
-import { rangeKeyOf } from '../../runner/data-set.js';
-import { etcdGet, etcdPut, etcdRange, etcdTxn } from '../../runner/etcd-requests.js';
-import type { Etcd } from '../../runner/etcd.js';
-import { mongoRequest, type Mongo } from '../../runner/mongodb.js';
-import { replayAll, type Request, type Target } from '../../runner/replay.js';
-import { documentOf, jsonOf, VALUE_BYTES, type Document } from './documents.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { CairnNode } from '../../runner/cairn-node.ts';
+import { rangeKeyOf } from '../../runner/data-set.ts';
+import { etcdGet, etcdPut, etcdRange, etcdTxn } from '../../runner/etcd-requests.ts';
+import type { Etcd } from '../../runner/etcd.ts';
+import { mongoRequest, type Mongo } from '../../runner/mongodb.ts';
+import { replayAll, type Request, type Target } from '../../runner/replay.ts';
+import { documentOf, jsonOf, VALUE_BYTES, type Document } from './documents.ts';
 
 /** The default cache depends on the machine, so the benchmarks set its size. */
 export const CACHE_MB = 256;

@@ -1,10 +1,10 @@
 // The mixes of operations for a large store: uniform reads, and the core workloads of YCSB (Cooper
 // et al., "Benchmarking Cloud Serving Systems with YCSB"). A workload draws only from the given
 // generator, so the same seed gives every store the same operations on the same keys.
-import type { Prng } from '../../../sim/prng.js';
-import type { Request } from '../../runner/replay.js';
-import { documentOf } from './documents.js';
-import type { Store } from './stores.js';
+import type { Prng } from '../../../sim/prng.ts';
+import type { Request } from '../../runner/replay.ts';
+import { documentOf } from './documents.ts';
+import type { Store } from './stores.ts';
 
 export interface Workload {
   readonly name: string;

@@ -1,14 +1,14 @@
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../../src/client/index.js';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { KEY_COUNT, preload, valueOf } from '../../runner/data-set.js';
-import { FarLink } from '../../runner/far-link.js';
-import { httpLoad, httpLoadTool, sendLoad } from '../../runner/http-load.js';
-import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.js';
-import { interleave, percentile, ratioFigure } from '../../runner/statistics.js';
-import { catchUp, endpointOf, startMirror, stopNodes } from './mirror-node.js';
-import { HTTP_PUTS, MAX_ROUND_SECONDS, putCost } from './put-cost.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { KEY_COUNT, preload, valueOf } from '../../runner/data-set.ts';
+import { FarLink } from '../../runner/far-link.ts';
+import { httpLoad, httpLoadTool, sendLoad } from '../../runner/http-load.ts';
+import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.ts';
+import { interleave, percentile, ratioFigure } from '../../runner/statistics.ts';
+import { catchUp, endpointOf, startMirror, stopNodes } from './mirror-node.ts';
+import { HTTP_PUTS, MAX_ROUND_SECONDS, putCost } from './put-cost.ts';
 
 const CONNECTIONS = 64;
 const WARM_UP_SECONDS = 5;

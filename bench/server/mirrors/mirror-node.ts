@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { post } from '../../runner/data-set.js';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { post } from '../../runner/data-set.ts';
 
 const REACH_LIMIT_MS = 120_000;
 const POLL_MS = 10;

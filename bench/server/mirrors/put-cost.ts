@@ -1,11 +1,11 @@
 // What mirrors cost their source. They run on the source's cores here, which they never do in use.
 // So the source's own CPU time for a PUT stands beside its rate.
-import { binaryLoad } from '../../runner/binary-load.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
-import { KEY_COUNT } from '../../runner/data-set.js';
-import { httpLoadTool, sendLoad } from '../../runner/http-load.js';
-import type { Bar, Bench, Figure } from '../../runner/row.js';
-import { interleave, ratioFigure } from '../../runner/statistics.js';
+import { binaryLoad } from '../../runner/binary-load.ts';
+import type { CairnNode } from '../../runner/cairn-node.ts';
+import { KEY_COUNT } from '../../runner/data-set.ts';
+import { httpLoadTool, sendLoad } from '../../runner/http-load.ts';
+import type { Bar, Bench, Figure } from '../../runner/row.ts';
+import { interleave, ratioFigure } from '../../runner/statistics.ts';
 
 export const MAX_ROUND_SECONDS = 2;
 

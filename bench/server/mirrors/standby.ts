@@ -1,11 +1,11 @@
 import path from 'node:path';
-import { buildBinaryLoad } from '../../runner/binary-load.js';
-import { startCairn } from '../../runner/cairn-node.js';
-import { FarLink } from '../../runner/far-link.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { interleave, ratioFigure } from '../../runner/statistics.js';
-import { catchUp, endpointOf, startMirror, stopNodes } from './mirror-node.js';
-import { HTTP_PUTS, MAX_ROUND_SECONDS, PIPELINED_PUTS, putCost } from './put-cost.js';
+import { buildBinaryLoad } from '../../runner/binary-load.ts';
+import { startCairn } from '../../runner/cairn-node.ts';
+import { FarLink } from '../../runner/far-link.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave, ratioFigure } from '../../runner/statistics.ts';
+import { catchUp, endpointOf, startMirror, stopNodes } from './mirror-node.ts';
+import { HTTP_PUTS, MAX_ROUND_SECONDS, PIPELINED_PUTS, putCost } from './put-cost.ts';
 
 /**
  * The link is cut while the source writes at its best rate. The clock runs from the standby's next

@@ -2,13 +2,13 @@
 // while a peer has one. So each round gives the rate and also the CPU time of all processes.
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import type { PluginsJson } from '../../../src/base/plugin-json.js';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { Child, root } from '../../runner/child.js';
-import { postLoad } from '../../runner/http-load.js';
-import { localPort } from '../../runner/loopback.js';
-import type { Bar, Bench, Figure } from '../../runner/row.js';
-import { interleave, ratioFigure } from '../../runner/statistics.js';
+import type { PluginsJson } from '../../../src/base/plugin-json.ts';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { Child, root } from '../../runner/child.ts';
+import { postLoad } from '../../runner/http-load.ts';
+import { localPort } from '../../runner/loopback.ts';
+import type { Bar, Bench, Figure } from '../../runner/row.ts';
+import { interleave, ratioFigure } from '../../runner/statistics.ts';
 
 export const CONNECTIONS = 64;
 const START_TIMEOUT_MS = 60_000;

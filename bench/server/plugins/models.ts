@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import { isInstalled } from '../../../src/platform/process/optional-package.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
-import { root, runTool } from '../../runner/child.js';
-import { post, preload } from '../../runner/data-set.js';
-import { httpLoadTool } from '../../runner/http-load.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
-import { comparison, CONNECTIONS, measure, startPeer, startWithPlugin, type Server } from './calls.js';
+import { isInstalled } from '../../../src/platform/process/optional-package.ts';
+import type { CairnNode } from '../../runner/cairn-node.ts';
+import { root, runTool } from '../../runner/child.ts';
+import { post, preload } from '../../runner/data-set.ts';
+import { httpLoadTool } from '../../runner/http-load.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
+import { comparison, CONNECTIONS, measure, startPeer, startWithPlugin, type Server } from './calls.ts';
 
 const BAR: Bar = { reach: 1 / 3, aim: 2 / 3, better: 'higher' };
 const TRAINER = path.join(root, 'dist/test/bench/trained-models.js');

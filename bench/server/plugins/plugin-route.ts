@@ -1,10 +1,10 @@
 import path from 'node:path';
-import { root } from '../../runner/child.js';
-import { preload } from '../../runner/data-set.js';
-import { httpLoadTool } from '../../runner/http-load.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
-import { comparison, CONNECTIONS, measure, startPeer, startWithPlugin } from './calls.js';
+import { root } from '../../runner/child.ts';
+import { preload } from '../../runner/data-set.ts';
+import { httpLoadTool } from '../../runner/http-load.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
+import { comparison, CONNECTIONS, measure, startPeer, startWithPlugin } from './calls.ts';
 
 const ORDER = { items: [1, 2, 3].map((count) => ({ price: 10 * count, count })) };
 

@@ -1,5 +1,5 @@
 // The plugin of the row `plugin-route`. Its handlers do next to nothing, so the row shows the cost of a call.
-import type { Plugin } from '../../../src/plugins/runtime/types.js';
+import type { Plugin } from '../../../src/plugins/runtime/types.ts';
 
 interface Order {
   readonly items: readonly { readonly price: number; readonly count: number }[];

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import type { Document } from 'mongodb';
-import type { Filter, GroupsJson } from '../../../src/base/query-json.js';
-import type { QueryPageJson } from '../../../sim/checkers/queries/request-json.js';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { compact, post } from '../../runner/data-set.js';
-import { MONGO_PROTOCOL, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.js';
-import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
-import { HTTP_PROTOCOL, httpPost, socketLoad } from '../../runner/socket-load.js';
-import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.js';
-import { createIndex, loadOrders, orderOf, PREFIX, RARE, REVENUE_BY_STATUS } from './orders.js';
+import type { Filter, GroupsJson } from '../../../src/base/query-json.ts';
+import type { QueryPageJson } from '../../../sim/checkers/queries/request-json.ts';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { compact, post } from '../../runner/data-set.ts';
+import { MONGO_PROTOCOL, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.ts';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
+import { HTTP_PROTOCOL, httpPost, socketLoad } from '../../runner/socket-load.ts';
+import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.ts';
+import { createIndex, loadOrders, orderOf, PREFIX, RARE, REVENUE_BY_STATUS } from './orders.ts';
 
 const ORDERS = 1_000_000;
 const COLLECTION = 'orders';

@@ -1,9 +1,9 @@
-import { binaryLoad, buildBinaryLoad } from '../../runner/binary-load.js';
-import { startCairn } from '../../runner/cairn-node.js';
-import { compact, KEY_COUNT, post } from '../../runner/data-set.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { interleave, median } from '../../runner/statistics.js';
-import { loadOrders, PREFIX, RARE } from './orders.js';
+import { binaryLoad, buildBinaryLoad } from '../../runner/binary-load.ts';
+import { startCairn } from '../../runner/cairn-node.ts';
+import { compact, KEY_COUNT, post } from '../../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave, median } from '../../runner/statistics.ts';
+import { loadOrders, PREFIX, RARE } from './orders.ts';
 
 const ORDERS = 1_000_000;
 const GETS_PER_SECOND = 5000;

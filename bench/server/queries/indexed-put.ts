@@ -1,9 +1,9 @@
-import { startCairn } from '../../runner/cairn-node.js';
-import { KEY_COUNT } from '../../runner/data-set.js';
-import { httpLoad } from '../../runner/http-load.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { interleave, ratioFigure, type Contestant } from '../../runner/statistics.js';
-import { createIndex, loadOrders, PREFIX } from './orders.js';
+import { startCairn } from '../../runner/cairn-node.ts';
+import { KEY_COUNT } from '../../runner/data-set.ts';
+import { httpLoad } from '../../runner/http-load.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave, ratioFigure, type Contestant } from '../../runner/statistics.ts';
+import { createIndex, loadOrders, PREFIX } from './orders.ts';
 
 const CONNECTIONS = 64;
 /** The differences are small, so the row has more rounds than others. */

@@ -1,10 +1,10 @@
 // The values that the rows about queries ask for: orders of about 240 bytes.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { IndexJson } from '../../../src/base/query-json.js';
-import type { AggregateJson } from '../../../sim/checkers/queries/request-json.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
-import { preload } from '../../runner/data-set.js';
+import type { IndexJson } from '../../../src/base/query-json.ts';
+import type { AggregateJson } from '../../../sim/checkers/queries/request-json.ts';
+import type { CairnNode } from '../../runner/cairn-node.ts';
+import { preload } from '../../runner/data-set.ts';
 
 export const PREFIX = 'order:';
 const STATUSES = ['open', 'paid', 'shipped', 'delivered', 'returned'];

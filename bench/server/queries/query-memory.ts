@@ -1,8 +1,8 @@
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { compact, post } from '../../runner/data-set.js';
-import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
-import { loadOrders, PREFIX, REVENUE_BY_STATUS } from './orders.js';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { compact, post } from '../../runner/data-set.ts';
+import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
+import { loadOrders, PREFIX, REVENUE_BY_STATUS } from './orders.ts';
 
 /** A cache that grows with the data would hide what the query takes. */
 const FLAGS = ['--block-cache-size-mb=16'];

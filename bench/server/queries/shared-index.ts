@@ -2,12 +2,12 @@
 // the tenant's prefix. Each size has an idle tenant, whose orders are the oldest, and an active tenant, whose orders
 // are spread among those of the others.
 
-import { CairnClient } from '../../../src/client/index.js';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { compact, preload } from '../../runner/data-set.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { interleave, ratioFigure } from '../../runner/statistics.js';
-import { createIndex, orderOf, PREFIX } from './orders.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { compact, preload } from '../../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave, ratioFigure } from '../../runner/statistics.ts';
+import { createIndex, orderOf, PREFIX } from './orders.ts';
 
 const ORDERS = 300_000;
 const SIZES = [50, 5000, 100_000];

@@ -2,16 +2,16 @@
 // page cache.
 import fs from 'node:fs';
 import path from 'node:path';
-import { CairnClient } from '../../../src/client/index.js';
-import { settle, startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { CALLS_IN_FLIGHT } from '../../runner/call-cost.js';
-import { userKeyOf, valueOf } from '../../runner/data-set.js';
-import { sendLeanLoad } from '../../runner/lean-load.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { documentOf } from '../value-sizes.js';
-import { HTTP_CONNECTIONS, type Load } from './loads.js';
-import { rateFigure } from './measure.js';
-import { PROTOCOLS, SIZE_NAMES, SIZES, type Size } from './report.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { settle, startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { CALLS_IN_FLIGHT } from '../../runner/call-cost.ts';
+import { userKeyOf, valueOf } from '../../runner/data-set.ts';
+import { sendLeanLoad } from '../../runner/lean-load.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { documentOf } from '../value-sizes.ts';
+import { HTTP_CONNECTIONS, type Load } from './loads.ts';
+import { rateFigure } from './measure.ts';
+import { PROTOCOLS, SIZE_NAMES, SIZES, type Size } from './report.ts';
 
 export const BEYOND_CACHE_PROTOCOLS = ['binary', 'http-lean'] as const;
 type Protocol = (typeof BEYOND_CACHE_PROTOCOLS)[number];

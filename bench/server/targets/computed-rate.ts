@@ -1,11 +1,11 @@
 // The two targets in the set-up that users run: three nodes with TLS and users. The nodes and the client share the
 // cores, so a measured rate says little. The rate is computed instead: at this rate, the busiest node would fill a core
 // of its own.
-import { seriesText } from '../../runner/report.js';
-import type { Figure } from '../../runner/row.js';
-import { plainFigure, sum } from '../../runner/statistics.js';
-import type { Operation } from './loads.js';
-import { OPERATIONS } from './report.js';
+import { seriesText } from '../../runner/report.ts';
+import type { Figure } from '../../runner/row.ts';
+import { plainFigure, sum } from '../../runner/statistics.ts';
+import type { Operation } from './loads.ts';
+import { OPERATIONS } from './report.ts';
 
 /** Each round has the microseconds of CPU time that each node has used for a call. */
 export function computedRate(name: string, operation: Operation, rounds: readonly (readonly number[])[]): Figure {

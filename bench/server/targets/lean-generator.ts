@@ -1,12 +1,12 @@
 // Checks the lean generator of `--targets`: it should measure the same rates as wrk, within a fifth.
-import { startCairn } from '../../runner/cairn-node.js';
-import { isInstalled } from '../../runner/child.js';
-import { preload } from '../../runner/data-set.js';
-import { httpLoad } from '../../runner/http-load.js';
-import { requestsForAllKeys, sendLeanLoad, type LeanLoad } from '../../runner/lean-load.js';
-import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../../runner/row.js';
-import { interleave, ratioFigure } from '../../runner/statistics.js';
-import { HTTP_CONNECTIONS } from './loads.js';
+import { startCairn } from '../../runner/cairn-node.ts';
+import { isInstalled } from '../../runner/child.ts';
+import { preload } from '../../runner/data-set.ts';
+import { httpLoad } from '../../runner/http-load.ts';
+import { requestsForAllKeys, sendLeanLoad, type LeanLoad } from '../../runner/lean-load.ts';
+import { Unavailable, type Bar, type Bench, type Figure, type Row } from '../../runner/row.ts';
+import { interleave, ratioFigure } from '../../runner/statistics.ts';
+import { HTTP_CONNECTIONS } from './loads.ts';
 
 const BAR: Bar = { reach: 0.8, aim: 1, better: 'higher' };
 

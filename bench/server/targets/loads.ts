@@ -1,10 +1,10 @@
 // The load generators of `--targets`. All run in this process, so they need nothing but Node.js.
 import autocannon from 'autocannon';
-import { CairnClient } from '../../../src/client/index.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
-import { CALLS_IN_FLIGHT } from '../../runner/call-cost.js';
-import { KEY_COUNT, userKeyOf } from '../../runner/data-set.js';
-import { requestsForAllKeys, sendLeanLoad } from '../../runner/lean-load.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import type { CairnNode } from '../../runner/cairn-node.ts';
+import { CALLS_IN_FLIGHT } from '../../runner/call-cost.ts';
+import { KEY_COUNT, userKeyOf } from '../../runner/data-set.ts';
+import { requestsForAllKeys, sendLeanLoad } from '../../runner/lean-load.ts';
 
 export const HTTP_CONNECTIONS = 64;
 /** autocannon builds each request before it starts, which takes too long for all keys. */

@@ -3,11 +3,11 @@
 import os from 'node:os';
 import { createHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { metric, runtimeOf, type CairnNode } from '../../runner/cairn-node.js';
-import type { Bench, Figure, LoadDetails } from '../../runner/row.js';
-import { plainFigure } from '../../runner/statistics.js';
-import type { Load, Workload } from './loads.js';
-import { detailsText, OPERATIONS } from './report.js';
+import { metric, runtimeOf, type CairnNode } from '../../runner/cairn-node.ts';
+import type { Bench, Figure, LoadDetails } from '../../runner/row.ts';
+import { plainFigure } from '../../runner/statistics.ts';
+import type { Load, Workload } from './loads.ts';
+import { detailsText, OPERATIONS } from './report.ts';
 
 const WARM_UP_MS = 3000;
 

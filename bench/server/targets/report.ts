@@ -1,7 +1,7 @@
 // The figures of `--targets`: their names, and their text for the terminal.
-import { alignedTable, numberText, seriesText } from '../../runner/report.js';
-import type { Figure, LoadDetails } from '../../runner/row.js';
-import { verdict } from '../../runner/statistics.js';
+import { alignedTable, numberText, seriesText } from '../../runner/report.ts';
+import type { Figure, LoadDetails } from '../../runner/row.ts';
+import { verdict } from '../../runner/statistics.ts';
 
 export const OPERATIONS = {
   write: { title: 'durable writes', target: 10_000 },

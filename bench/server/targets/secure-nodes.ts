@@ -1,11 +1,11 @@
 // A quick check of the two targets on three nodes with TLS and users. The page takes its rates from `everyday-calls`.
-import { CairnClient } from '../../../src/client/index.js';
-import { microsecondsPerCall } from '../../runner/call-cost.js';
-import { KEY_COUNT, userKeyOf, valueOf } from '../../runner/data-set.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { startSecureCluster } from '../../runner/secure-cluster.js';
-import { computedRate } from './computed-rate.js';
-import { randomKey } from './loads.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { microsecondsPerCall } from '../../runner/call-cost.ts';
+import { KEY_COUNT, userKeyOf, valueOf } from '../../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { startSecureCluster } from '../../runner/secure-cluster.ts';
+import { computedRate } from './computed-rate.ts';
+import { randomKey } from './loads.ts';
 
 const WARM_UP_SECONDS = 6;
 const KEYS_PER_BATCH = 1000;

@@ -1,12 +1,12 @@
 // `--targets`: whether one node on this machine reaches the project's two targets.
 import path from 'node:path';
-import { startCairn } from '../../runner/cairn-node.js';
-import { KEY_COUNT, preload, userKeyOf, valueOf } from '../../runner/data-set.js';
-import type { Bench, Figure, Row } from '../../runner/row.js';
-import { documentOf } from '../value-sizes.js';
-import { autocannonLoad, clientLoad, leanLoad, readEveryKey, type Load } from './loads.js';
-import { rateFigure } from './measure.js';
-import { OPERATIONS, PROTOCOLS, SIZES, targetFigureName, type Size } from './report.js';
+import { startCairn } from '../../runner/cairn-node.ts';
+import { KEY_COUNT, preload, userKeyOf, valueOf } from '../../runner/data-set.ts';
+import type { Bench, Figure, Row } from '../../runner/row.ts';
+import { documentOf } from '../value-sizes.ts';
+import { autocannonLoad, clientLoad, leanLoad, readEveryKey, type Load } from './loads.ts';
+import { rateFigure } from './measure.ts';
+import { OPERATIONS, PROTOCOLS, SIZES, targetFigureName, type Size } from './report.ts';
 
 const DOCUMENTS = { count: 1000, bytes: 2000 };
 const LOADS: Readonly<Record<keyof typeof PROTOCOLS, Load>> = {

@@ -1,12 +1,12 @@
 // Updates and appends on one node, beside MongoDB. Both stores sync their log before they respond. MongoDB has no
 // append, so it gets a findAndModify with $inc, and then an insert under the new number.
-import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { post } from '../../runner/data-set.js';
-import { MONGO_PROTOCOL, mongoAnswer, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.js';
-import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
-import { HTTP_PROTOCOL, httpPost, socketLoad, type Protocol, type SocketLoad } from '../../runner/socket-load.js';
-import { interleave, ratioFigure } from '../../runner/statistics.js';
-import { MESSAGE, roomDocument } from './room.js';
+import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { post } from '../../runner/data-set.ts';
+import { MONGO_PROTOCOL, mongoAnswer, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.ts';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
+import { HTTP_PROTOCOL, httpPost, socketLoad, type Protocol, type SocketLoad } from '../../runner/socket-load.ts';
+import { interleave, ratioFigure } from '../../runner/statistics.ts';
+import { MESSAGE, roomDocument } from './room.ts';
 
 const CONNECTIONS = 64;
 const ROOM_COUNTS = [1, 1000];

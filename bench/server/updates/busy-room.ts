@@ -1,11 +1,11 @@
 // 64 rivals change one key, or append to one room, on three nodes. An update and an append must cost little more than
 // the merge patch and the transaction that write the same bytes, and no call may fail or be repeated.
-import { CairnClient } from '../../../src/client/index.js';
-import { startCairnCluster, type CairnCluster } from '../../runner/cairn-cluster.js';
-import { microsecondsPerCall } from '../../runner/call-cost.js';
-import type { Bar, Bench, Figure, Row } from '../../runner/row.js';
-import { interleave, plainFigure, ratioFigure, sum } from '../../runner/statistics.js';
-import { MESSAGE, roomDocument } from './room.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { startCairnCluster, type CairnCluster } from '../../runner/cairn-cluster.ts';
+import { microsecondsPerCall } from '../../runner/call-cost.ts';
+import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
+import { interleave, plainFigure, ratioFigure, sum } from '../../runner/statistics.ts';
+import { MESSAGE, roomDocument } from './room.ts';
 
 const RIVALS = 64;
 const WARM_UP_SECONDS = 4;

@@ -1,5 +1,5 @@
-import type { Call } from './calls.js';
-import type { Step, Timeline } from './timeline.js';
+import type { Call } from './calls.ts';
+import type { Step, Timeline } from './timeline.ts';
 
 /** A lease from its grant to its end. Clients reuse ids, so an id can have many lifetimes. */
 interface Lifetime {

@@ -1,10 +1,10 @@
 // Checks the rule locks-have-one-owner. A key must be the oldest key of its queue when it is granted, and at each write
 // that it guards. So grants follow the order of create revisions, and the writes of two owners never interleave.
 
-import { InvariantViolation } from '../invariant-violation.js';
-import { show } from './calls.js';
-import type { State } from './model.js';
-import type { Timeline } from './timeline.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { show } from './calls.ts';
+import type { State } from './model.ts';
+import type { Timeline } from './timeline.ts';
 
 /** A response has told a client that its key owned the queue at some revision from `first` to `last`. */
 export interface Ownership {

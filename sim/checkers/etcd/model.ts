@@ -13,7 +13,7 @@ import type {
   Result,
   Span,
   StateError,
-} from './calls.js';
+} from './calls.ts';
 
 export interface State {
   /** The revision of the last Compact. It is 0 until the keyspace is enabled. */

@@ -2,15 +2,15 @@
 // only the writes of the ordinary clients. So each observation is split by key: the ordinary keys go to those checkers,
 // and the keys of the keyspace are compared with the committed rows.
 
-import type { BackupClaim, Restored } from '../backups.js';
-import type { FeedFolder } from '../feed-files.js';
-import type { FeedRun } from '../feeds.js';
-import { InvariantViolation } from '../invariant-violation.js';
-import { findInClaims, findInFeedFolder, findInFeedRun, findInRestore, findInStory } from '../mirrors/deliveries.js';
-import type { RowHistory } from '../queries/row-history.js';
-import type { Scan } from '../scan.js';
-import type { Watched } from '../watched.js';
-import { isKeyspaceKey } from './timeline.js';
+import type { BackupClaim, Restored } from '../backups.ts';
+import type { FeedFolder } from '../feed-files.ts';
+import type { FeedRun } from '../feeds.ts';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { findInClaims, findInFeedFolder, findInFeedRun, findInRestore, findInStory } from '../mirrors/deliveries.ts';
+import type { RowHistory } from '../queries/row-history.ts';
+import type { Scan } from '../scan.ts';
+import type { Watched } from '../watched.ts';
+import { isKeyspaceKey } from './timeline.ts';
 
 type Select = <Keyed extends { readonly key: string }>(all: readonly Keyed[]) => Keyed[];
 

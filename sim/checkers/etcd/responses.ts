@@ -2,10 +2,10 @@
 // linearization is needed: the response must equal the model at that revision, and the revision must fit real time.
 
 import { isDeepStrictEqual } from 'node:util';
-import { InvariantViolation } from '../invariant-violation.js';
-import { show, STATE_ERRORS, type Call, type Request, type Response, type Result, type StateError } from './calls.js';
-import { execute, type State } from './model.js';
-import type { Timeline } from './timeline.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { show, STATE_ERRORS, type Call, type Request, type Response, type Result, type StateError } from './calls.ts';
+import { execute, type State } from './model.ts';
+import type { Timeline } from './timeline.ts';
 
 const RULE = 'etcd-responses-match-their-revision';
 

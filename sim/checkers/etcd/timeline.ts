@@ -3,12 +3,12 @@
 // same changes.
 
 import { isDeepStrictEqual } from 'node:util';
-import { ATTACHMENTS, CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { InvariantViolation } from '../invariant-violation.js';
-import { RowHistory } from '../queries/row-history.js';
-import type { Row } from '../queries/written-entries.js';
-import { show, type KeyEvent, type Receipt } from './calls.js';
-import { absentItem, DISABLED, type Effect, type State } from './model.js';
+import { ATTACHMENTS, CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { RowHistory } from '../queries/row-history.ts';
+import type { Row } from '../queries/written-entries.ts';
+import { show, type KeyEvent, type Receipt } from './calls.ts';
+import { absentItem, DISABLED, type Effect, type State } from './model.ts';
 
 export const KEY_PREFIX = '{etcd}';
 export const LEASE_PREFIX = 'leases{etcd}';

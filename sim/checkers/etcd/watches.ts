@@ -2,10 +2,10 @@
 // and complete, and have the right previous values. A resumed watch is a new watch with a start revision.
 
 import { isDeepStrictEqual } from 'node:util';
-import { InvariantViolation } from '../invariant-violation.js';
-import { show, type KeyEvent, type Receipt, type Span } from './calls.js';
-import { isInSpan } from './model.js';
-import type { Timeline } from './timeline.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { show, type KeyEvent, type Receipt, type Span } from './calls.ts';
+import { isInSpan } from './model.ts';
+import type { Timeline } from './timeline.ts';
 
 export interface WatchShape extends Span {
   readonly withPrevious: boolean;

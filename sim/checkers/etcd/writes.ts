@@ -3,11 +3,11 @@
 // and no request can be the cause of two changes.
 
 import { isDeepStrictEqual } from 'node:util';
-import { InvariantViolation } from '../invariant-violation.js';
-import { show, type Call, type NativeWrite, type Request } from './calls.js';
-import { endedLeases, type LeaseDeadlines } from './leases.js';
-import { execute } from './model.js';
-import { KEY_PREFIX, type Step, type Timeline } from './timeline.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { show, type Call, type NativeWrite, type Request } from './calls.ts';
+import { endedLeases, type LeaseDeadlines } from './leases.ts';
+import { execute } from './model.ts';
+import { KEY_PREFIX, type Step, type Timeline } from './timeline.ts';
 
 const RULE = 'etcd-one-revision-per-write';
 

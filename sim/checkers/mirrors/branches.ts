@@ -6,9 +6,9 @@
 //
 // A rewind forks the history too. No node's state tells these branches apart, so the time of the answer does.
 
-import type { MirrorState } from '../../../src/streams/mirror/state.js';
-import { InvariantViolation } from '../invariant-violation.js';
-import { RowHistory } from '../queries/row-history.js';
+import type { MirrorState } from '../../../src/streams/mirror/state.ts';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { RowHistory } from '../queries/row-history.ts';
 
 export const KEEPS_ITS_MARK = 'forced-promotion-keeps-its-mark';
 

@@ -1,17 +1,17 @@
 // Compares what feeds and backups have taken out of a source with one branch of its history. That
 // history has every committed row, so each comparison is exact. Each function returns what is wrong, or null.
 
-import { revisionToMs } from '../../../src/base/times.js';
-import { modelMatches } from '../queries/filter-model.js';
-import type { BackupClaim, Restored } from '../backups.js';
-import type { FeedFolder } from '../feed-files.js';
-import { receive, type FeedRun } from '../feeds.js';
-import { isRaw, shorten } from '../operation.js';
-import type { RowHistory } from '../queries/row-history.js';
-import type { Row } from '../queries/written-entries.js';
-import { isInRange } from '../scan.js';
-import type { Watched } from '../watched.js';
-import { eventsOf } from './source-history.js';
+import { revisionToMs } from '../../../src/base/times.ts';
+import { modelMatches } from '../queries/filter-model.ts';
+import type { BackupClaim, Restored } from '../backups.ts';
+import type { FeedFolder } from '../feed-files.ts';
+import { receive, type FeedRun } from '../feeds.ts';
+import { isRaw, shorten } from '../operation.ts';
+import type { RowHistory } from '../queries/row-history.ts';
+import type { Row } from '../queries/written-entries.ts';
+import { isInRange } from '../scan.ts';
+import type { Watched } from '../watched.ts';
+import { eventsOf } from './source-history.ts';
 
 const ETCD_FIELDS = ['createRevision', 'version', 'lease'] as const;
 

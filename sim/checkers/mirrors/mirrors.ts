@@ -5,10 +5,10 @@
 // entries. Revisions of different partitions need not follow real time, so freshness is judged for
 // each key alone. After a forced promotion or a rewind there are two histories (branches.ts).
 
-import { InvariantViolation } from '../invariant-violation.js';
-import type { RowHistory } from '../queries/row-history.js';
-import { branchOf, checkFloor, checkForks, type Branch, type Standpoint } from './branches.js';
-import { eventsOf, lastChangeOf, type Item, type KeyEvent } from './source-history.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import type { RowHistory } from '../queries/row-history.ts';
+import { branchOf, checkFloor, checkForks, type Branch, type Standpoint } from './branches.ts';
+import { eventsOf, lastChangeOf, type Item, type KeyEvent } from './source-history.ts';
 
 export const SHOWS_THE_SOURCE = 'mirrors-show-the-source';
 const LOSES_NOTHING = 'planned-promotion-loses-nothing';

@@ -1,5 +1,5 @@
-import type { RowHistory } from '../queries/row-history.js';
-import type { Row } from '../queries/written-entries.js';
+import type { RowHistory } from '../queries/row-history.ts';
+import type { Row } from '../queries/written-entries.ts';
 
 /** A key with its value, as a client got it. */
 export interface Item {

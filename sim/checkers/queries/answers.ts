@@ -1,9 +1,9 @@
-import type { GroupJson } from '../../../src/base/query-json.js';
-import type { AggregateJson, QueryJson } from './request-json.js';
-import { modelCompare, modelCompareText, modelMatches, modelSortValue, type TimeOrder } from './filter-model.js';
-import { modelGroups } from './query-model.js';
-import { InvariantViolation } from '../invariant-violation.js';
-import { asBytes, type LiveRow, type RowHistory } from './row-history.js';
+import type { GroupJson } from '../../../src/base/query-json.ts';
+import type { AggregateJson, QueryJson } from './request-json.ts';
+import { modelCompare, modelCompareText, modelMatches, modelSortValue, type TimeOrder } from './filter-model.ts';
+import { modelGroups } from './query-model.ts';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { asBytes, type LiveRow, type RowHistory } from './row-history.ts';
 
 const RULE = 'index-changes-no-answer';
 const ORDER_RULE = 'one-order-of-times';

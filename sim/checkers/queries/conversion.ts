@@ -1,7 +1,7 @@
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { IndexDefinition } from '../../../src/database/commands/index-rows.js';
-import { InvariantViolation } from '../invariant-violation.js';
-import type { StoredSet } from './index-rows.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { IndexDefinition } from '../../../src/database/commands/index-rows.ts';
+import { InvariantViolation } from '../invariant-violation.ts';
+import type { StoredSet } from './index-rows.ts';
 
 const RULE = 'switch-after-successors';
 /** The leader reads its clock before the entry of the switch gets its revision. */

@@ -1,6 +1,6 @@
-import { InvariantViolation } from '../invariant-violation.js';
-import { modelMatches } from './filter-model.js';
-import { asBytes, type LiveRow, type RowHistory } from './row-history.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { modelMatches } from './filter-model.ts';
+import { asBytes, type LiveRow, type RowHistory } from './row-history.ts';
 
 /** One patch or delete by a filter. Keys have the form of `asBytes`. */
 export interface FilteredRun {

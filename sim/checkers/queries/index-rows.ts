@@ -1,12 +1,12 @@
-import { Index, IndexRows, type IndexDefinition } from '../../../src/database/commands/index-rows.js';
-import { CLUSTER_DATA, INDEXES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { idOfProgress, readProgress, type IndexProgress } from '../../../src/database/index-catalog/index-progress.js';
-import { ADOPTED } from '../../../src/database/schemas/schema-cache.js';
-import { SCHEMA_SET, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
-import { InvariantViolation } from '../invariant-violation.js';
-import { shownKey } from './answers.js';
-import { RowHistory, type LiveRow } from './row-history.js';
-import type { Row, WrittenEntry } from './written-entries.js';
+import { Index, IndexRows, type IndexDefinition } from '../../../src/database/commands/index-rows.ts';
+import { CLUSTER_DATA, INDEXES, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { idOfProgress, readProgress, type IndexProgress } from '../../../src/database/index-catalog/index-progress.ts';
+import { ADOPTED } from '../../../src/database/schemas/schema-cache.ts';
+import { SCHEMA_SET, type SchemaSet } from '../../../src/database/schemas/schema-set.ts';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { shownKey } from './answers.ts';
+import { RowHistory, type LiveRow } from './row-history.ts';
+import type { Row, WrittenEntry } from './written-entries.ts';
 
 /** The id that progress rows have in place of that of an index. */
 const PROGRESS = 0;

@@ -1,7 +1,7 @@
 // The groups of an aggregate, slowly: all values are kept, and all numbers are BigInt.
-import type { ComputeJson } from '../../../src/base/query-json.js';
-import type { AggregateJson } from './request-json.js';
-import { modelCompare, modelCompareText, modelValues } from './filter-model.js';
+import type { ComputeJson } from '../../../src/base/query-json.ts';
+import type { AggregateJson } from './request-json.ts';
+import { modelCompare, modelCompareText, modelValues } from './filter-model.ts';
 
 /** `units` × 10^`exponent`, with no zero at the end of `units`. */
 export interface Exact {

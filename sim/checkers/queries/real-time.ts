@@ -1,6 +1,6 @@
-import { InvariantViolation } from '../invariant-violation.js';
-import { describe, shownKey, type Answer } from './answers.js';
-import { asBytes, type RowHistory } from './row-history.js';
+import { InvariantViolation } from '../invariant-violation.ts';
+import { describe, shownKey, type Answer } from './answers.ts';
+import { asBytes, type RowHistory } from './row-history.ts';
 
 const RULE = 'reads-are-linearizable';
 

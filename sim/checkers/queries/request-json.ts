@@ -1,7 +1,7 @@
 // The JSON of query requests and their pages. The node and the client handle this JSON as text, so that numbers keep
 // every digit. Only simulations, tests and benchmarks need its types.
 
-import type { ComputeJson, Filter, GroupByJson, PlanJson } from '../../../src/base/query-json.js';
+import type { ComputeJson, Filter, GroupByJson, PlanJson } from '../../../src/base/query-json.ts';
 
 /** What a query and an aggregate have in common. */
 export interface SelectionJson {

@@ -1,4 +1,4 @@
-import type { Row } from './written-entries.js';
+import type { Row } from './written-entries.ts';
 
 export interface LiveRow extends Row {
   readonly payload: string;

@@ -1,5 +1,5 @@
-import { assert } from '../../../src/base/assert.js';
-import { RowReader } from '../../../src/replication/groups/rows.js';
+import { assert } from '../../../src/base/assert.ts';
+import { RowReader } from '../../../src/replication/groups/rows.ts';
 import {
   hasEtcdFields,
   isTombstone,
@@ -8,11 +8,11 @@ import {
   recordExpiresAt,
   recordPayloadStart,
   type EtcdFields,
-} from '../../../src/storage/lsm/record.js';
-import type { Entry } from '../../../src/replication/raft/entry.js';
-import { INDEXES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import type { Lineage } from '../../cluster/splits/lineage.js';
-import { userKeyOfIndexRow } from '../split-children.js';
+} from '../../../src/storage/lsm/record.ts';
+import type { Entry } from '../../../src/replication/raft/entry.ts';
+import { INDEXES, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import type { Lineage } from '../../cluster/splits/lineage.ts';
+import { userKeyOfIndexRow } from '../split-children.ts';
 
 /** One version of a key, in any namespace. */
 export interface Row {

@@ -2,18 +2,18 @@
  * An operator who turns encryption on, rotates keys and turns it off, while all other faults continue. Each change is a
  * restart of one node, and does not wait for the end of the rotation before it. The disks are checked all the time.
  */
-import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
-import { Prng } from '../../prng.js';
-import type { KeyList } from '../../../src/encoding/codec/encryption-keys.js';
-import { EncryptedDisks } from '../../checkers/encrypted-disks.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimMachine } from '../../sim-machine.js';
-import type { PlannedFault } from '../fault-plan.js';
-import { restart } from '../faults/inflict.js';
-import type { Host } from '../host.js';
-import type { ClusterKeys, SimCluster } from '../sim-cluster.js';
-import { isMissingKey, KeyFiles } from './key-files.js';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.ts';
+import { Prng } from '../../prng.ts';
+import type { KeyList } from '../../../src/encoding/codec/encryption-keys.ts';
+import { EncryptedDisks } from '../../checkers/encrypted-disks.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { SimMachine } from '../../sim-machine.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import { restart } from '../faults/inflict.ts';
+import type { Host } from '../host.ts';
+import type { ClusterKeys, SimCluster } from '../sim-cluster.ts';
+import { isMissingKey, KeyFiles } from './key-files.ts';
 
 const KEY_FAULTS = ['key-change', 'key-change', 'key-removal', 'wrong-key'] as const;
 export type KeyFault = PlannedFault<(typeof KEY_FAULTS)[number]>;

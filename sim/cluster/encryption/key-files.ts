@@ -1,14 +1,14 @@
-import { CairnError } from '../../../src/base/errors.js';
-import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
-import type { Prng } from '../../prng.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.ts';
+import type { Prng } from '../../prng.ts';
 import {
   KEY_BYTES,
   masterKey,
   NO_KEYS,
   type KeyList,
   type MasterKey,
-} from '../../../src/encoding/codec/encryption-keys.js';
-import type { Host } from '../host.js';
+} from '../../../src/encoding/codec/encryption-keys.ts';
+import type { Host } from '../host.ts';
 
 /** There are few keys, so that a node often returns to an earlier key. */
 const KEY_COUNT = 4;

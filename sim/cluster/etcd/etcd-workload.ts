@@ -1,26 +1,26 @@
 // The feature `etcd`: clients of the etcd keyspace, beside the other clients of a run. A run creates the workload
 // before its nodes start. It then calls `start`, and after the faults `finish`.
 
-import { show, type Request, type Response } from '../../checkers/etcd/calls.js';
-import { LeaseDeadlines } from '../../checkers/etcd/leases.js';
-import { checkOwnership } from '../../checkers/etcd/locks.js';
-import { NativeViews } from '../../checkers/etcd/native-views.js';
-import { checkResponses } from '../../checkers/etcd/responses.js';
-import type { Timeline } from '../../checkers/etcd/timeline.js';
-import { checkWatch } from '../../checkers/etcd/watches.js';
-import { checkWrites } from '../../checkers/etcd/writes.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Prng } from '../../prng.js';
-import type { Host } from '../host.js';
-import { checkSameState } from '../same-state.js';
-import { EtcdWorld, type EtcdWorldOptions } from './etcd-world.js';
-import { KeyClients, linearizableRead } from './key-clients.js';
-import { LeaseHolder, LONG_TTL_SECONDS } from './lease-holder.js';
-import { LockClients } from './lock-clients.js';
-import { PodSchema } from './pod-schema.js';
-import { checkQuietPeriods } from './quiet-periods.js';
-import { ALL_KEYS, Requests } from './requests.js';
-import { WatchClient } from './watch-client.js';
+import { show, type Request, type Response } from '../../checkers/etcd/calls.ts';
+import { LeaseDeadlines } from '../../checkers/etcd/leases.ts';
+import { checkOwnership } from '../../checkers/etcd/locks.ts';
+import { NativeViews } from '../../checkers/etcd/native-views.ts';
+import { checkResponses } from '../../checkers/etcd/responses.ts';
+import type { Timeline } from '../../checkers/etcd/timeline.ts';
+import { checkWatch } from '../../checkers/etcd/watches.ts';
+import { checkWrites } from '../../checkers/etcd/writes.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Prng } from '../../prng.ts';
+import type { Host } from '../host.ts';
+import { checkSameState } from '../same-state.ts';
+import { EtcdWorld, type EtcdWorldOptions } from './etcd-world.ts';
+import { KeyClients, linearizableRead } from './key-clients.ts';
+import { LeaseHolder, LONG_TTL_SECONDS } from './lease-holder.ts';
+import { LockClients } from './lock-clients.ts';
+import { PodSchema } from './pod-schema.ts';
+import { checkQuietPeriods } from './quiet-periods.ts';
+import { ALL_KEYS, Requests } from './requests.ts';
+import { WatchClient } from './watch-client.ts';
 
 /** The longest pause of all key clients together. It keeps a run short. */
 const KEY_PAUSE_MS = 50;

@@ -1,20 +1,20 @@
-import { CairnError } from '../../../src/base/errors.js';
-import { etcdReasonOf } from '../../../src/database/commands/etcd/errors.js';
-import { show, type Call, type Outcome, type Receipt, type Request, type Response } from '../../checkers/etcd/calls.js';
-import type { Ownership } from '../../checkers/etcd/locks.js';
-import { hasKeyspaceRevision } from '../../checkers/etcd/responses.js';
-import { Timeline } from '../../checkers/etcd/timeline.js';
-import type { WatchRecord } from '../../checkers/etcd/watches.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Prng } from '../../prng.js';
-import type { ClientHistory } from '../client-history.js';
-import type { Host, Running } from '../host.js';
-import { arriving } from '../sim-client.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { KeyspaceLog } from './keyspace-log.js';
-import { perform } from './messages.js';
-import { identityAt, performAsUser } from './users.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { etcdReasonOf } from '../../../src/database/commands/etcd/errors.ts';
+import { show, type Call, type Outcome, type Receipt, type Request, type Response } from '../../checkers/etcd/calls.ts';
+import type { Ownership } from '../../checkers/etcd/locks.ts';
+import { hasKeyspaceRevision } from '../../checkers/etcd/responses.ts';
+import { Timeline } from '../../checkers/etcd/timeline.ts';
+import type { WatchRecord } from '../../checkers/etcd/watches.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Prng } from '../../prng.ts';
+import type { ClientHistory } from '../client-history.ts';
+import type { Host, Running } from '../host.ts';
+import { arriving } from '../sim-client.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { KeyspaceLog } from './keyspace-log.ts';
+import { perform } from './messages.ts';
+import { identityAt, performAsUser } from './users.ts';
 
 /** A client that gives up early keeps the keyspace busy while a node hangs. Its call is still recorded when it ends. */
 const TIMEOUTS_MS = [200, 200, 2500];

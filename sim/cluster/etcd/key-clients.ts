@@ -1,9 +1,9 @@
-import { etcdPartition } from '../../../src/base/etcd-keys.js';
-import type { Comparison, Range, Request } from '../../checkers/etcd/calls.js';
-import type { Host } from '../host.js';
-import { arriving } from '../sim-client.js';
-import type { EtcdWorld } from './etcd-world.js';
-import { ALL_KEYS, type Requests } from './requests.js';
+import { etcdPartition } from '../../../src/base/etcd-keys.ts';
+import type { Comparison, Range, Request } from '../../checkers/etcd/calls.ts';
+import type { Host } from '../host.ts';
+import { arriving } from '../sim-client.ts';
+import type { EtcdWorld } from './etcd-world.ts';
+import { ALL_KEYS, type Requests } from './requests.ts';
 
 const RIVAL_LEAD_MS = 12;
 /** The requests of a burst begin within about the time of one commit. */

@@ -1,10 +1,10 @@
-import { etcdPartition } from '../../../src/base/etcd-keys.js';
-import { META_GROUP } from '../../../src/replication/groups/group-ids.js';
-import type { CommittedEntry } from '../../checkers/etcd/timeline.js';
-import { WrittenEntries } from '../../checkers/queries/written-entries.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Running } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
+import { etcdPartition } from '../../../src/base/etcd-keys.ts';
+import { META_GROUP } from '../../../src/replication/groups/group-ids.ts';
+import type { CommittedEntry } from '../../checkers/etcd/timeline.ts';
+import { WrittenEntries } from '../../checkers/queries/written-entries.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Running } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 /** Records the log of the keyspace's partition in one cluster. It must exist before the first node starts. */
 export class KeyspaceLog {

@@ -1,7 +1,7 @@
-import type { Request } from '../../checkers/etcd/calls.js';
-import type { Host } from '../host.js';
-import type { EtcdWorld } from './etcd-world.js';
-import { LEASED_KEYS, type Requests } from './requests.js';
+import type { Request } from '../../checkers/etcd/calls.ts';
+import type { Host } from '../host.ts';
+import type { EtcdWorld } from './etcd-world.ts';
+import { LEASED_KEYS, type Requests } from './requests.ts';
 
 /** A lease with this ttl outlasts every run, unless a node follows its wall clock. */
 export const LONG_TTL_SECONDS = 3600;

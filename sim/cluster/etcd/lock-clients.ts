@@ -1,13 +1,13 @@
-import { errorOrThrow } from '../../../src/base/errors.js';
-import { campaign } from '../../../src/database/etcd/concurrency/election.js';
-import { lock } from '../../../src/database/etcd/concurrency/lock.js';
-import { Waiter } from '../../../src/database/etcd/concurrency/waiter.js';
-import type { Request, Response } from '../../checkers/etcd/calls.js';
-import type { Ownership } from '../../checkers/etcd/locks.js';
-import type { Prng } from '../../prng.js';
-import { arriving } from '../sim-client.js';
-import type { EtcdWorld } from './etcd-world.js';
-import { identityAt } from './users.js';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import { campaign } from '../../../src/database/etcd/concurrency/election.ts';
+import { lock } from '../../../src/database/etcd/concurrency/lock.ts';
+import { Waiter } from '../../../src/database/etcd/concurrency/waiter.ts';
+import type { Request, Response } from '../../checkers/etcd/calls.ts';
+import type { Ownership } from '../../checkers/etcd/locks.ts';
+import type { Prng } from '../../prng.ts';
+import { arriving } from '../sim-client.ts';
+import type { EtcdWorld } from './etcd-world.ts';
+import { identityAt } from './users.ts';
 
 const NAME = '/lock';
 const TTL_SECONDS = 2;

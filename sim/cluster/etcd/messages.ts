@@ -1,14 +1,14 @@
 // Translates the clients' requests into calls of a node, and the responses into results for the checkers.
 
-import { CairnError } from '../../../src/base/errors.js';
-import { etcdPartition } from '../../../src/base/etcd-keys.js';
-import type { Identity } from '../../../src/database/access/identity.js';
-import type { Command } from '../../../src/database/commands/command.js';
-import { etcdError } from '../../../src/database/commands/etcd/errors.js';
-import { COMPARE_RESULT, COMPARE_TARGET, EVENT_TYPE, SORT_ORDER } from '../../../src/encoding/codec/etcd-messages.js';
-import type * as Wire from '../../../src/encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../../src/encoding/codec/etcd-protocol.js';
-import type { Node } from '../../../src/server/node/node.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { etcdPartition } from '../../../src/base/etcd-keys.ts';
+import type { Identity } from '../../../src/database/access/identity.ts';
+import type { Command } from '../../../src/database/commands/command.ts';
+import { etcdError } from '../../../src/database/commands/etcd/errors.ts';
+import { COMPARE_RESULT, COMPARE_TARGET, EVENT_TYPE, SORT_ORDER } from '../../../src/encoding/codec/etcd-messages.ts';
+import type * as Wire from '../../../src/encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../../src/encoding/codec/etcd-protocol.ts';
+import type { Node } from '../../../src/server/node/node.ts';
 import type {
   Comparison,
   Item,
@@ -21,9 +21,9 @@ import type {
   Result,
   Span,
   Txn,
-} from '../../checkers/etcd/calls.js';
-import { KEY_PREFIX } from '../../checkers/etcd/timeline.js';
-import { deletionOf, putOf, putOperation, write, type WriteTarget } from '../../writing.js';
+} from '../../checkers/etcd/calls.ts';
+import { KEY_PREFIX } from '../../checkers/etcd/timeline.ts';
+import { deletionOf, putOf, putOperation, write, type WriteTarget } from '../../writing.ts';
 
 /** A key with this ttl often expires while `enable` looks for keys. */
 const NATIVE_TTL_SECONDS = 0.02;

@@ -1,9 +1,9 @@
-import { show } from '../../checkers/etcd/calls.js';
-import { KEY_PREFIX, type Timeline } from '../../checkers/etcd/timeline.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { RAW_PREFIX } from '../../checkers/operation.js';
-import { OperatorCalls } from '../operator-calls.js';
-import type { EtcdWorld } from './etcd-world.js';
+import { show } from '../../checkers/etcd/calls.ts';
+import { KEY_PREFIX, type Timeline } from '../../checkers/etcd/timeline.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { RAW_PREFIX } from '../../checkers/operation.ts';
+import { OperatorCalls } from '../operator-calls.ts';
+import type { EtcdWorld } from './etcd-world.ts';
 
 const SCHEMA = { prefix: `${KEY_PREFIX}/pods/`, mode: 'enforce', schema: '{"type":"object"}' } as const;
 const TIMEOUT_MS = 5000;

@@ -2,14 +2,14 @@
 // is rare in a run. So every stored period is compared with the timeline, whether a watcher has used the period or not.
 
 import { isDeepStrictEqual } from 'node:util';
-import { userRangeOf } from '../../../src/database/commands/etcd/layout.js';
-import { knownAfter, quietNameOf, type QuietPeriod } from '../../../src/database/etcd/watch/quiet-rows.js';
-import { decodeEtcd } from '../../../src/encoding/codec/etcd-protocol.js';
-import { show } from '../../checkers/etcd/calls.js';
-import type { Timeline } from '../../checkers/etcd/timeline.js';
-import { eventsOf, type WatchShape } from '../../checkers/etcd/watches.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { eventOf, wireSpan } from './messages.js';
+import { userRangeOf } from '../../../src/database/commands/etcd/layout.ts';
+import { knownAfter, quietNameOf, type QuietPeriod } from '../../../src/database/etcd/watch/quiet-rows.ts';
+import { decodeEtcd } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { show } from '../../checkers/etcd/calls.ts';
+import type { Timeline } from '../../checkers/etcd/timeline.ts';
+import { eventsOf, type WatchShape } from '../../checkers/etcd/watches.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { eventOf, wireSpan } from './messages.ts';
 
 /** Returns the number of periods that were stored for such watches, or throws an InvariantViolation. */
 export function checkQuietPeriods(shape: WatchShape, timeline: Timeline): number {

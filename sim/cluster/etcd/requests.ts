@@ -1,11 +1,11 @@
 // The keys and values of the etcd clients, and random requests on them.
 
-import { MARK } from '../../checkers/encrypted-disks.js';
-import type { Comparison, Deletion, NativeWrite, Operation, Put, Range, Span, Txn } from '../../checkers/etcd/calls.js';
-import { isInSpan } from '../../checkers/etcd/model.js';
-import { RAW_PREFIX } from '../../checkers/operation.js';
-import type { Prng } from '../../prng.js';
-import type { EtcdWorld } from './etcd-world.js';
+import { MARK } from '../../checkers/encrypted-disks.ts';
+import type { Comparison, Deletion, NativeWrite, Operation, Put, Range, Span, Txn } from '../../checkers/etcd/calls.ts';
+import { isInSpan } from '../../checkers/etcd/model.ts';
+import { RAW_PREFIX } from '../../checkers/operation.ts';
+import type { Prng } from '../../prng.ts';
+import type { EtcdWorld } from './etcd-world.ts';
 
 export const ALL_KEYS: Span = { key: '\0', end: '\0' };
 /** Only these keys get leases. They are few, so that one of the simulator's small entries can delete them all. */

@@ -1,16 +1,16 @@
 // In a run whose rights change, some etcd requests come from a user with a certificate, as those of Kubernetes do. The
 // run's checker of rights judges these calls together with all other calls.
 
-import { errorOrThrow } from '../../../src/base/errors.js';
-import type { Identity } from '../../../src/database/access/identity.js';
-import type { Need } from '../../checkers/access.js';
-import type { Request, Response } from '../../checkers/etcd/calls.js';
-import { KEY_PREFIX } from '../../checkers/etcd/timeline.js';
-import type { ClientHistory } from '../client-history.js';
-import { MISSING_RIGHTS } from '../front-door.js';
-import type { Running } from '../host.js';
-import { ADMINISTRATOR } from '../sim-cluster.js';
-import { perform } from './messages.js';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import type { Identity } from '../../../src/database/access/identity.ts';
+import type { Need } from '../../checkers/access.ts';
+import type { Request, Response } from '../../checkers/etcd/calls.ts';
+import { KEY_PREFIX } from '../../checkers/etcd/timeline.ts';
+import type { ClientHistory } from '../client-history.ts';
+import { MISSING_RIGHTS } from '../front-door.ts';
+import type { Running } from '../host.ts';
+import { ADMINISTRATOR } from '../sim-cluster.ts';
+import { perform } from './messages.ts';
 
 const USER = 'cert';
 /** A role of a run has a right either on all etcd keys or on none, and may read what it may write. */

@@ -1,11 +1,11 @@
-import { EVENT_TYPE, type WatchResponse } from '../../../src/encoding/codec/etcd-messages.js';
-import type { Receipt } from '../../checkers/etcd/calls.js';
-import type { WatchMessage, WatchShape } from '../../checkers/etcd/watches.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { EtcdWorld } from './etcd-world.js';
-import { eventOf, wireSpan } from './messages.js';
-import type { Requests } from './requests.js';
-import { WatchConnection } from './watch-connection.js';
+import { EVENT_TYPE, type WatchResponse } from '../../../src/encoding/codec/etcd-messages.ts';
+import type { Receipt } from '../../checkers/etcd/calls.ts';
+import type { WatchMessage, WatchShape } from '../../checkers/etcd/watches.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { EtcdWorld } from './etcd-world.ts';
+import { eventOf, wireSpan } from './messages.ts';
+import type { Requests } from './requests.ts';
+import { WatchConnection } from './watch-connection.ts';
 
 const LONGEST_STALLS_MS = [0, 0, 20, 700];
 const LONGEST_TURN_MS = 200;

@@ -1,13 +1,13 @@
-import { errorOrThrow } from '../../../src/base/errors.js';
-import type { Outgoing, RequestHandler, ResponseStream } from '../../../src/database/etcd/streams.js';
-import { decodedResponse } from '../../../src/database/etcd/watch/events.js';
-import type { WatchRequest, WatchResponse } from '../../../src/encoding/codec/etcd-messages.js';
-import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
-import type { Running } from '../host.js';
-import { arriving } from '../sim-client.js';
-import type { EtcdWorld } from './etcd-world.js';
-import { transmitted } from './messages.js';
-import { identityAt } from './users.js';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import type { Outgoing, RequestHandler, ResponseStream } from '../../../src/database/etcd/streams.ts';
+import { decodedResponse } from '../../../src/database/etcd/watch/events.ts';
+import type { WatchRequest, WatchResponse } from '../../../src/encoding/codec/etcd-messages.ts';
+import type { Fields } from '../../../src/encoding/codec/etcd-protocol.ts';
+import type { Running } from '../host.ts';
+import { arriving } from '../sim-client.ts';
+import type { EtcdWorld } from './etcd-world.ts';
+import { transmitted } from './messages.ts';
+import { identityAt } from './users.ts';
 
 /** One Watch call to one node. It takes the place of the gRPC stream, including its flow control. */
 export class WatchConnection implements ResponseStream<WatchResponse> {

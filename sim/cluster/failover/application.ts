@@ -1,6 +1,6 @@
-import type { BinaryClient } from '../../../src/client/client.js';
-import { sleep } from '../../../src/ports/backoff.js';
-import type { Clock } from '../../../src/ports/clock.js';
+import type { BinaryClient } from '../../../src/client/client.ts';
+import { sleep } from '../../../src/ports/backoff.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
 
 const ROUND_MS = 100;
 /** How long a stopped application waits for the last change of its watch. */

@@ -1,4 +1,4 @@
-import type { Connection, Network } from '../../../src/ports/network.js';
+import type { Connection, Network } from '../../../src/ports/network.ts';
 
 /** Passes each connection to the next node that accepts it. It has no health checks, which is the client's worst case. */
 export async function startBalancer(network: Network, port: number, nodes: readonly string[]): Promise<void> {

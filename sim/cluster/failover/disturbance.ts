@@ -1,6 +1,6 @@
-import type { Prng } from '../../prng.js';
-import type { Host } from '../host.js';
-import type { ServingCluster } from './serving-cluster.js';
+import type { Prng } from '../../prng.ts';
+import type { Host } from '../host.ts';
+import type { ServingCluster } from './serving-cluster.ts';
 
 /** A cut and a proxy concern the links between the nodes. The node's links to its clients stay intact. */
 export const DISTURBANCES = ['stall', 'cut', 'cut-outgoing', 'cut-incoming', 'hanging disk', 'proxy restart'] as const;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { BinaryClient } from '../../../src/client/client.js';
+import type { BinaryClient } from '../../../src/client/client.ts';
 
 /** More writes than a node reads from one connection at a time. */
 const BURST_WRITES = 1200;

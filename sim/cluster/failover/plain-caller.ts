@@ -1,10 +1,10 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { BatchOperation, Command, Outcome } from '../../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { isUnknown } from '../../../src/database/transactions/prepare-all.js';
-import { keyed, putOperation, writePoisoned } from '../../writing.js';
-import type { Host } from '../host.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { BatchOperation, Command, Outcome } from '../../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { isUnknown } from '../../../src/database/transactions/prepare-all.ts';
+import { keyed, putOperation, writePoisoned } from '../../writing.ts';
+import type { Host } from '../host.ts';
 
 /**
  * Calls one node as its HTTP and etcd ports do: without a session, and without a second attempt. A write may end with

@@ -1,10 +1,10 @@
 // Other runs judge the history and the recovery after their faults. This run judges the service during one lasting
 // fault of one node, as programs with the real client see it. The nodes tick and time out as in production.
 
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Host } from '../host.js';
-import { Application } from './application.js';
-import { ServingCluster } from './serving-cluster.js';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Host } from '../host.ts';
+import { Application } from './application.ts';
+import { ServingCluster } from './serving-cluster.ts';
 
 const FAULT_MS = 8000;
 const OUTAGE_MS = 5000;

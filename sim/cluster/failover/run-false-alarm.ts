@@ -2,15 +2,15 @@
 // one node for a time that the seed chooses, and lets it recover. Callers of every kind must notice only a delay (rule
 // false-alarms-cost-only-time).
 
-import { CALLS_OF } from '../../../src/client/calls.js';
-import type { BinaryClient } from '../../../src/client/client.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Host } from '../host.js';
-import { Application } from './application.js';
-import { disturb, drawDisturbance, type Disturbance } from './disturbance.js';
-import { beginRange, burst, OTHER_CALLS } from './every-call.js';
-import { PlainCaller } from './plain-caller.js';
-import { ServingCluster } from './serving-cluster.js';
+import { CALLS_OF } from '../../../src/client/calls.ts';
+import type { BinaryClient } from '../../../src/client/client.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Host } from '../host.ts';
+import { Application } from './application.ts';
+import { disturb, drawDisturbance, type Disturbance } from './disturbance.ts';
+import { beginRange, burst, OTHER_CALLS } from './every-call.ts';
+import { PlainCaller } from './plain-caller.ts';
+import { ServingCluster } from './serving-cluster.ts';
 
 const HISTORY_WINDOW_MS = 20_000;
 const LOCK_TTL_SECONDS = 10;

@@ -1,10 +1,10 @@
 // An overloaded node rejects the parts of a batch separately. This run lets the leaders reject writes at random, and
 // kills nothing, so every batch must succeed and write each key once (rule rejected-operations-are-retried).
 
-import { CairnError } from '../../../src/base/errors.js';
-import type { BinaryClient } from '../../../src/client/client.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { ServingCluster } from './serving-cluster.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { BinaryClient } from '../../../src/client/client.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { ServingCluster } from './serving-cluster.ts';
 
 const HISTORY_WINDOW_MS = 600_000;
 const BATCHES = 12;

@@ -2,10 +2,10 @@
 // still changes connections, leaders move as planned, and writes wait at many places. This run plays a scene for each
 // place (write-waits.ts), and checks rule one-client-keeps-its-order.
 
-import { errorOrThrow } from '../../../src/base/errors.js';
-import type { BinaryClient } from '../../../src/client/client.js';
-import { ServingCluster } from './serving-cluster.js';
-import { SCENES, type Scene, type SceneName, type Write } from './write-waits.js';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import type { BinaryClient } from '../../../src/client/client.ts';
+import { ServingCluster } from './serving-cluster.ts';
+import { SCENES, type Scene, type SceneName, type Write } from './write-waits.ts';
 
 const HISTORY_WINDOW_MS = 20_000;
 

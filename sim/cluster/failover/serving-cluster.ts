@@ -1,14 +1,14 @@
-import { BinaryClient } from '../../../src/client/client.js';
-import { jsonProblem } from '../../../src/encoding/codec/json-scan.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { TcpServer } from '../../../src/server/api/binary/tcp-server.js';
-import { clusterMapOf } from '../../../src/server/node/serve-clients.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { Prng } from '../../prng.js';
-import { SimMachine } from '../../sim-machine.js';
-import type { Host } from '../host.js';
-import { ROOMY, StagedCluster } from '../staged-cluster.js';
-import { startBalancer } from './balancer.js';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { jsonProblem } from '../../../src/encoding/codec/json-scan.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { TcpServer } from '../../../src/server/api/binary/tcp-server.ts';
+import { clusterMapOf } from '../../../src/server/node/serve-clients.ts';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { Prng } from '../../prng.ts';
+import { SimMachine } from '../../sim-machine.ts';
+import type { Host } from '../host.ts';
+import { ROOMY, StagedCluster } from '../staged-cluster.ts';
+import { startBalancer } from './balancer.ts';
 
 const PORT = 9090;
 const REQUEST_TIMEOUT_MS = 10_000;

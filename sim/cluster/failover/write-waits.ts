@@ -1,13 +1,13 @@
 // Each scene makes writes wait at one of the places that src/database/writes/README.md lists. Its clients mix a write
 // that waits there with writes that need not wait, and that would pass it (run-write-order.ts).
 
-import { CairnError } from '../../../src/base/errors.js';
-import type { BinaryClient } from '../../../src/client/client.js';
-import type { TxnRequest } from '../../../src/client/options.js';
-import type { Node } from '../../../src/server/node/node.js';
-import type { SimMachine } from '../../sim-machine.js';
-import { slowDownLog } from '../faults/slow-node.js';
-import type { ServingCluster } from './serving-cluster.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { BinaryClient } from '../../../src/client/client.ts';
+import type { TxnRequest } from '../../../src/client/options.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import type { SimMachine } from '../../sim-machine.ts';
+import { slowDownLog } from '../faults/slow-node.ts';
+import type { ServingCluster } from './serving-cluster.ts';
 
 /** Stores `n` in the key's value. Returns the revision, or undefined if the write has changed nothing. */
 export type Write = (client: BinaryClient, key: string, n: number) => Promise<number | undefined>;

@@ -1,10 +1,10 @@
 // A partial network partition: two nodes cannot reach each other, and both reach all other nodes.
 
-import { AvailabilityChecker, type RequestKind } from '../../checkers/availability.js';
-import type { Prng } from '../../prng.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { cutPairs } from './inflict.js';
+import { AvailabilityChecker, type RequestKind } from '../../checkers/availability.ts';
+import type { Prng } from '../../prng.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { cutPairs } from './inflict.ts';
 
 /** Rule leaders-reach-all-nodes applies from this time after a link breaks. */
 export const BROKEN_LINK_GRACE_MS = 10_000;

@@ -1,19 +1,19 @@
 // Starts nodes on copies of the cluster's disks, on other machines of the same network (rule copies-never-mix).
 
 import { gzipSync } from 'node:zlib';
-import { assert } from '../../../src/base/assert.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import type { Member } from '../../../src/replication/cluster/members/members.js';
-import type { NodeJobs } from '../../../src/server/node/node-jobs.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { openNode, type Node } from '../../../src/server/node/node.js';
-import { createNodeJobs } from '../../node-jobs.js';
-import { SimLogWriter } from '../../ports/sim-log-writer.js';
-import type { Prng } from '../../prng.js';
-import { SimMachine } from '../../sim-machine.js';
-import type { Host } from '../host.js';
-import { CLOCK_LEAD_MS, type SimCluster } from '../sim-cluster.js';
-import type { Undo } from './inflict.js';
+import { assert } from '../../../src/base/assert.ts';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import type { Member } from '../../../src/replication/cluster/members/members.ts';
+import type { NodeJobs } from '../../../src/server/node/node-jobs.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { openNode, type Node } from '../../../src/server/node/node.ts';
+import { createNodeJobs } from '../../node-jobs.ts';
+import { SimLogWriter } from '../../ports/sim-log-writer.ts';
+import type { Prng } from '../../prng.ts';
+import { SimMachine } from '../../sim-machine.ts';
+import type { Host } from '../host.ts';
+import { CLOCK_LEAD_MS, type SimCluster } from '../sim-cluster.ts';
+import type { Undo } from './inflict.ts';
 
 const PORT = 9091;
 const CHECK_INTERVAL_MS = 50;

@@ -1,10 +1,10 @@
-import type { Prng } from '../../prng.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
-import { DamagedTables, verifyTables } from './damaged-tables.js';
-import { joinAnew, restart, type Inflict } from './inflict.js';
+import type { Prng } from '../../prng.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { ZONE_SLOWNESS } from '../zones/zone-layout.ts';
+import { DamagedTables, verifyTables } from './damaged-tables.ts';
+import { joinAnew, restart, type Inflict } from './inflict.ts';
 
 /**
  * The damage lasts at least this long. Many faults would otherwise end before the node has restarted and served a read.

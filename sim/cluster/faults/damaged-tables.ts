@@ -1,8 +1,8 @@
-import { CorruptionError } from '../../../src/base/errors.js';
-import type { Prng } from '../../prng.js';
-import type { SimDisk } from '../../ports/sim-disk.js';
-import type { Node } from '../../../src/server/node/node.js';
-import type { SimMachine } from '../../sim-machine.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import type { Prng } from '../../prng.ts';
+import type { SimDisk } from '../../ports/sim-disk.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import type { SimMachine } from '../../sim-machine.ts';
 
 interface FlippedBit {
   readonly path: string;

@@ -2,19 +2,19 @@
 // full-disks-can-be-emptied says that they can then remove their keys, and write again.
 
 import assert from 'node:assert/strict';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { MAX_PAGE_PAUSE_MS } from '../../../src/database/reads/replica-reads/pin-cache.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { deleteStep } from '../../../src/database/service/range-deletion.js';
-import { ALL_KEYS } from '../../../src/base/key-ranges.js';
-import { CairnError, errorOrThrow } from '../../../src/base/errors.js';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimDisk } from '../../ports/sim-disk.js';
-import type { Prng } from '../../prng.js';
-import { batch, deletionOf, put, remove } from '../../writing.js';
-import type { Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { MAX_PAGE_PAUSE_MS } from '../../../src/database/reads/replica-reads/pin-cache.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { deleteStep } from '../../../src/database/service/range-deletion.ts';
+import { ALL_KEYS } from '../../../src/base/key-ranges.ts';
+import { CairnError, errorOrThrow } from '../../../src/base/errors.ts';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { SimDisk } from '../../ports/sim-disk.ts';
+import type { Prng } from '../../prng.ts';
+import { batch, deletionOf, put, remove } from '../../writing.ts';
+import type { Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 export const REMOVALS = ['delete', 'batch', 'range', 'expiry'] as const;
 export type Removal = (typeof REMOVALS)[number];

@@ -1,12 +1,12 @@
-import { readFileSync } from '../../../src/ports/file-io.js';
-import { looksBegun, RECORD_ALIGNMENT_BYTES, recordSegment } from '../../../src/storage/log/format.js';
-import type { SimDisk } from '../../ports/sim-disk.js';
-import type { Prng } from '../../prng.js';
-import type { Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { FlippedRecord } from '../flipped-record.js';
-import { restart, type Inflict } from './inflict.js';
-import { Promises } from './promises.js';
+import { readFileSync } from '../../../src/ports/file-io.ts';
+import { looksBegun, RECORD_ALIGNMENT_BYTES, recordSegment } from '../../../src/storage/log/format.ts';
+import type { SimDisk } from '../../ports/sim-disk.ts';
+import type { Prng } from '../../prng.ts';
+import type { Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { FlippedRecord } from '../flipped-record.ts';
+import { restart, type Inflict } from './inflict.ts';
+import { Promises } from './promises.ts';
 
 /** How long to wait until the other nodes are up to date. */
 const TIMEOUT_MS = 2000;

@@ -1,5 +1,5 @@
-import { DEFAULT_LOG_WRITE_MS } from '../host.js';
-import { restart, type Inflict } from './inflict.js';
+import { DEFAULT_LOG_WRITE_MS } from '../host.ts';
+import { restart, type Inflict } from './inflict.ts';
 
 /** A write with this duration never returns within a run. */
 export const NEVER_MS = 1e9;

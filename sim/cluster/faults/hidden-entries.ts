@@ -1,8 +1,8 @@
 // A leader sends a snapshot only if its log lacks the entries that a member needs. Simulated runs write too little for
 // that to happen often, so this fault makes the log's segments seem to lack every entry that has left memory.
 
-import type { GroupHost } from '../../../src/replication/groups/group-host.js';
-import type { Log } from '../../../src/storage/log/log.js';
+import type { GroupHost } from '../../../src/replication/groups/group-host.ts';
+import type { Log } from '../../../src/storage/log/log.ts';
 
 /**
  * The entries that are retained for the children of a split are never hidden. Once `isHealed` returns true, a leader

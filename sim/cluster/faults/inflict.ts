@@ -1,8 +1,8 @@
-import type { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../prng.js';
-import type { ClientHistory } from '../client-history.js';
-import type { Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
+import type { CairnError } from '../../../src/base/errors.ts';
+import type { Prng } from '../../prng.ts';
+import type { ClientHistory } from '../client-history.ts';
+import type { Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 /** Undoes a fault. The run continues until the returned promise resolves. */
 export type Undo = () => Promise<void> | void;

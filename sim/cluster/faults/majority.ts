@@ -1,7 +1,7 @@
-import type { Configuration } from '../../../src/replication/raft/configuration.js';
-import type { MemberId } from '../../../src/replication/raft/entry.js';
-import type { Raft } from '../../../src/replication/raft/raft.js';
-import type { SimCluster } from '../sim-cluster.js';
+import type { Configuration } from '../../../src/replication/raft/configuration.ts';
+import type { MemberId } from '../../../src/replication/raft/entry.ts';
+import type { Raft } from '../../../src/replication/raft/raft.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 /** Whether the other nodes can elect a leader for each group, and so must stay available without the named nodes. */
 export function isMajorityWithout({ hosts, groups, isSwitching }: SimCluster, names: readonly string[]): boolean {

@@ -1,9 +1,9 @@
-import { FlippedRecord } from '../flipped-record.js';
-import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { NEVER_MS } from './hanging-log.js';
-import { restart, type Inflict } from './inflict.js';
-import { isMajorityWithout } from './majority.js';
+import { FlippedRecord } from '../flipped-record.ts';
+import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { NEVER_MS } from './hanging-log.ts';
+import { restart, type Inflict } from './inflict.ts';
+import { isMajorityWithout } from './majority.ts';
 
 /**
  * Keeps one node dead, or its log hanging, after all other faults have healed. The node returns when the others have

@@ -1,8 +1,8 @@
-import type { Prng } from '../../prng.js';
-import type { Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { cutPairs, joinAnew, restart, type Inflict } from './inflict.js';
-import { isMajorityWithout } from './majority.js';
+import type { Prng } from '../../prng.ts';
+import type { Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { cutPairs, joinAnew, restart, type Inflict } from './inflict.ts';
+import { isMajorityWithout } from './majority.ts';
 
 /** With this many nodes, a group can continue without the paused node, and then without the node that lost its disk. */
 const ENOUGH_NODES = 5;

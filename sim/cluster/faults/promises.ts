@@ -1,6 +1,6 @@
-import { assert } from '../../../src/base/assert.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import type { Host } from '../host.js';
+import { assert } from '../../../src/base/assert.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import type { Host } from '../host.ts';
 
 interface GroupPromise {
   readonly groupId: number;

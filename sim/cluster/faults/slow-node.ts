@@ -1,8 +1,8 @@
 // Gray failures: one node keeps running and responding, but one of its resources is slow.
 
-import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
-import type { Inflict } from './inflict.js';
+import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { Inflict } from './inflict.ts';
 
 /** The period of a CPU quota in Linux. */
 const QUOTA_PERIOD_MS = 100;

@@ -1,16 +1,16 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../prng.js';
-import { collectItems } from '../../../src/database/reads/scan-items.js';
-import type { Scan } from '../../../src/database/reads/scan.js';
-import { storedText } from '../../checkers/operation.js';
-import type { ScanItem } from '../../checkers/scan.js';
-import type { ScanRange } from '../cluster-client.js';
-import type { PlannedFault } from '../fault-plan.js';
-import type { Running } from '../host.js';
-import { arriving } from '../sim-client.js';
-import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
-import { MIN_KEPT_ENTRIES, type Fault, type Swarm } from '../swarm.js';
-import { cutPairs, type Inflict } from './inflict.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Prng } from '../../prng.ts';
+import { collectItems } from '../../../src/database/reads/scan-items.ts';
+import type { Scan } from '../../../src/database/reads/scan.ts';
+import { storedText } from '../../checkers/operation.ts';
+import type { ScanItem } from '../../checkers/scan.ts';
+import type { ScanRange } from '../cluster-client.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import type { Running } from '../host.ts';
+import { arriving } from '../sim-client.ts';
+import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.ts';
+import { MIN_KEPT_ENTRIES, type Fault, type Swarm } from '../swarm.ts';
+import { cutPairs, type Inflict } from './inflict.ts';
 
 /** No other client has this number. */
 const READER = 2000;

@@ -2,15 +2,15 @@
 // attaches them with this class, before the nodes start. It then calls `start`, `inflict`, `heal`,
 // `settle` and `finish`, in this order.
 
-import type { MasterKey } from '../../../src/encoding/codec/encryption-keys.js';
-import type { Prng } from '../../prng.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import { BackingUp } from '../backing-up.js';
-import { drawKeyFaults, Encrypting, type KeyFault } from '../encryption/encrypting.js';
-import { Feeding } from '../feeds/feeding.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { diceOf, type Features } from './features.js';
-import type { Oracle } from './oracle.js';
+import type { MasterKey } from '../../../src/encoding/codec/encryption-keys.ts';
+import type { Prng } from '../../prng.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import { BackingUp } from '../backing-up.ts';
+import { drawKeyFaults, Encrypting, type KeyFault } from '../encryption/encrypting.ts';
+import { Feeding } from '../feeds/feeding.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { diceOf, type Features } from './features.ts';
+import type { Oracle } from './oracle.ts';
 
 /** The share of encrypted backups, among clusters with encryption at rest. */
 const ENCRYPTED_BACKUP_SHARE = 0.7;

@@ -1,12 +1,12 @@
-import { checkBackups, type BackupClaim, type Restored } from '../../checkers/backups.js';
-import { checkFeedFolders, type FeedFolder } from '../../checkers/feed-files.js';
-import { checkFeeds, type FeedRun } from '../../checkers/feeds.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import { HistoryViolation } from '../check-history.js';
-import type { ClientHistory } from '../client-history.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { FILTERS } from '../watching.js';
-import type { Oracle } from './oracle.js';
+import { checkBackups, type BackupClaim, type Restored } from '../../checkers/backups.ts';
+import { checkFeedFolders, type FeedFolder } from '../../checkers/feed-files.ts';
+import { checkFeeds, type FeedRun } from '../../checkers/feeds.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import { HistoryViolation } from '../check-history.ts';
+import type { ClientHistory } from '../client-history.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { FILTERS } from '../watching.ts';
+import type { Oracle } from './oracle.ts';
 
 const CLIENT = 3000;
 

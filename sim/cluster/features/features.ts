@@ -1,7 +1,7 @@
 // Features that work alone can still fail together, so a seed may have any set of them. Each feature
 // has a generator of its own: a flag that turns one feature on or off leaves the choice of the others.
 
-import { Prng } from '../../prng.js';
+import { Prng } from '../../prng.ts';
 
 export const FEATURES = ['zones', 'queries', 'feeds', 'encryption', 'backups', 'mirrors', 'etcd', 'splits'] as const;
 

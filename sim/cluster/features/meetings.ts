@@ -1,4 +1,4 @@
-import { FEATURES, namesOf, type Feature, type Features } from './features.js';
+import { FEATURES, namesOf, type Feature, type Features } from './features.ts';
 
 const COLUMN = Math.max(...FEATURES.map(({ length }) => length)) + 1;
 

@@ -1,6 +1,6 @@
-import type { BackupClaim, Restored } from '../../checkers/backups.js';
-import type { FeedFolder } from '../../checkers/feed-files.js';
-import type { FeedRun } from '../../checkers/feeds.js';
+import type { BackupClaim, Restored } from '../../checkers/backups.ts';
+import type { FeedFolder } from '../../checkers/feed-files.ts';
+import type { FeedRun } from '../../checkers/feeds.ts';
 
 /**
  * Knows what was written to a cluster, and so can judge its feeds and its backup. A run of one cluster

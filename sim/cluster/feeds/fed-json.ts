@@ -1,8 +1,8 @@
 // Reads what feeds send, as a receiver would.
 import { gunzipSync } from 'node:zlib';
-import type { FedFile } from '../../checkers/feed-files.js';
-import type { FedBatch, FedChange } from '../../checkers/feeds.js';
-import { lineText, type ValueJson } from '../../checkers/operation.js';
+import type { FedFile } from '../../checkers/feed-files.ts';
+import type { FedBatch, FedChange } from '../../checkers/feeds.ts';
+import { lineText, type ValueJson } from '../../checkers/operation.ts';
 
 interface ChangeJson extends ValueJson {
   readonly type: FedChange['kind'];

@@ -1,12 +1,12 @@
-import type { FeedStatus } from '../../../src/streams/feeds/status.js';
-import type { FeedTuning } from '../../../src/streams/feeds/tuning.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { JobOwners } from '../../checkers/job-owners.js';
-import { checkRetention } from '../../checkers/retention.js';
-import { stretched } from '../features/stretched.js';
-import { OperatedFeed, type FeedShape, type FeedWorldOptions } from './operated-feed.js';
-import { Receivers } from './receivers.js';
+import type { FeedStatus } from '../../../src/streams/feeds/status.ts';
+import type { FeedTuning } from '../../../src/streams/feeds/tuning.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { JobOwners } from '../../checkers/job-owners.ts';
+import { checkRetention } from '../../checkers/retention.ts';
+import { stretched } from '../features/stretched.ts';
+import { OperatedFeed, type FeedShape, type FeedWorldOptions } from './operated-feed.ts';
+import { Receivers } from './receivers.ts';
 
 const LISTEN_MS = 20;
 

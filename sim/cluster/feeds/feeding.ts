@@ -1,5 +1,5 @@
-import { FeedWorld } from './feed-world.js';
-import type { FeedShape, OperatedFeed, FeedWorldOptions } from './operated-feed.js';
+import { FeedWorld } from './feed-world.ts';
+import type { FeedShape, OperatedFeed, FeedWorldOptions } from './operated-feed.ts';
 
 /** With the smallest limit, each revision is a batch of its own. */
 const MAX_BYTES = [1, 400, 4000, 65_536];

@@ -1,10 +1,10 @@
-import type { Prng } from '../../prng.js';
-import { SinkError, type FileSink, type MessageSink, type Sinks } from '../../../src/ports/sink.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { INLINE_COMPRESSOR } from '../../ports/inline-compressor.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimMachine } from '../../sim-machine.js';
-import type { Reached } from '../reached.js';
+import type { Prng } from '../../prng.ts';
+import { SinkError, type FileSink, type MessageSink, type Sinks } from '../../../src/ports/sink.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { INLINE_COMPRESSOR } from '../../ports/inline-compressor.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { SimMachine } from '../../sim-machine.ts';
+import type { Reached } from '../reached.ts';
 
 /**
  * What happens to a request. `late` is handled after the sender has given up, and so after batches

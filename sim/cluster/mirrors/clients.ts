@@ -1,21 +1,21 @@
 // The clients of a world with two clusters. Each call goes to any node of a site, and its answer goes to the checker.
 // The scheduler must run while a call is in progress.
 
-import { CairnError } from '../../../src/base/errors.js';
-import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.js';
-import type { Prng } from '../../prng.js';
-import type { ItemView, StoredVersion } from '../../../src/encoding/codec/versions.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';
-import type { Node } from '../../../src/server/node/node.js';
-import type { ItemSource, ReadOptions } from '../../../src/database/reads/scan.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { SHOWS_THE_SOURCE, type MirrorChecker, type Read } from '../../checkers/mirrors/mirrors.js';
-import type { Item } from '../../checkers/mirrors/source-history.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Reached } from '../reached.js';
-import type { Site } from './site.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.ts';
+import type { Prng } from '../../prng.ts';
+import type { ItemView, StoredVersion } from '../../../src/encoding/codec/versions.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { parseQuery } from '../../../src/encoding/json/query/parse-request.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import type { ItemSource, ReadOptions } from '../../../src/database/reads/scan.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { SHOWS_THE_SOURCE, type MirrorChecker, type Read } from '../../checkers/mirrors/mirrors.ts';
+import type { Item } from '../../checkers/mirrors/source-history.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Reached } from '../reached.ts';
+import type { Site } from './site.ts';
 
 /** A call to a process that is killed never ends. */
 const TIMEOUT_MS = 4000;

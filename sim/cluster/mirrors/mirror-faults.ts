@@ -1,10 +1,10 @@
-import { Prng } from '../../prng.js';
-import { uniform } from '../../ports/delay.js';
-import type { LinkProfile } from '../../ports/sim-link.js';
-import type { PlannedFault } from '../fault-plan.js';
-import type { Host } from '../host.js';
-import type { MirrorWorld } from './mirror-world.js';
-import type { Site } from './site.js';
+import { Prng } from '../../prng.ts';
+import { uniform } from '../../ports/delay.ts';
+import type { LinkProfile } from '../../ports/sim-link.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import type { Host } from '../host.ts';
+import type { MirrorWorld } from './mirror-world.ts';
+import type { Site } from './site.ts';
 
 export const MIRROR_FAULTS = [
   'link-cut',

@@ -1,13 +1,13 @@
-import type { Prng } from '../../prng.js';
-import { revisionToMs } from '../../../src/base/times.js';
-import { MARK } from '../../checkers/encrypted-disks.js';
-import { COLORS, type ReadMode } from './clients.js';
-import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.js';
-import { Retries } from './retries.js';
-import type { Site } from './site.js';
-import { UserChanges } from './user-changes.js';
-import { Watcher } from './watcher.js';
-import type { KeyWrite, WriteForm } from './writers.js';
+import type { Prng } from '../../prng.ts';
+import { revisionToMs } from '../../../src/base/times.ts';
+import { MARK } from '../../checkers/encrypted-disks.ts';
+import { COLORS, type ReadMode } from './clients.ts';
+import { ALL_PREFIXES, type MirrorWorld } from './mirror-world.ts';
+import { Retries } from './retries.ts';
+import type { Site } from './site.ts';
+import { UserChanges } from './user-changes.ts';
+import { Watcher } from './watcher.ts';
+import type { KeyWrite, WriteForm } from './writers.ts';
 
 const WRITERS = 3;
 /** Each kind has clients of its own, as a linearizable read of a mirror waits while the link is cut. */

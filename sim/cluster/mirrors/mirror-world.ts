@@ -5,20 +5,20 @@
 // of a site do not, and go through `run`.
 
 import assert from 'node:assert/strict';
-import { Prng } from '../../prng.js';
-import type { PromotionJson } from '../../../src/base/promotion-json.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import type { Branch, Fork } from '../../checkers/mirrors/branches.js';
-import { MirrorChecker } from '../../checkers/mirrors/mirrors.js';
-import { RowHistory } from '../../checkers/queries/row-history.js';
-import { Scheduler } from '../../ports/scheduler.js';
-import { Reached } from '../reached.js';
-import { ROOMY } from '../staged-cluster.js';
-import { drawSwarm, type Swarm, type SwarmLimits } from '../swarm.js';
-import type { ZoneLayout } from '../zones/zone-layout.js';
-import { Clients, type ClientWorld, type ReadMode } from './clients.js';
-import { Site } from './site.js';
-import { Writers, type KeyWrite } from './writers.js';
+import { Prng } from '../../prng.ts';
+import type { PromotionJson } from '../../../src/base/promotion-json.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import type { Branch, Fork } from '../../checkers/mirrors/branches.ts';
+import { MirrorChecker } from '../../checkers/mirrors/mirrors.ts';
+import { RowHistory } from '../../checkers/queries/row-history.ts';
+import { Scheduler } from '../../ports/scheduler.ts';
+import { Reached } from '../reached.ts';
+import { ROOMY } from '../staged-cluster.ts';
+import { drawSwarm, type Swarm, type SwarmLimits } from '../swarm.ts';
+import type { ZoneLayout } from '../zones/zone-layout.ts';
+import { Clients, type ClientWorld, type ReadMode } from './clients.ts';
+import { Site } from './site.ts';
+import { Writers, type KeyWrite } from './writers.ts';
 
 const LIMIT_MS = 120_000;
 const POLL_MS = 50;

@@ -1,14 +1,14 @@
 // A client loses the response to a write, and repeats the write later at any site (rule retries-cross-a-switch).
 
-import { CairnError } from '../../../src/base/errors.js';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { Answer } from '../../../src/database/commands/command.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Prng } from '../../prng.js';
-import { keyed, named, write, type WriteTarget } from '../../writing.js';
-import type { MirrorWorld } from './mirror-world.js';
-import type { Site } from './site.js';
-import { commandOf, type KeyWrite, type WriteForm } from './writers.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { Answer } from '../../../src/database/commands/command.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Prng } from '../../prng.ts';
+import { keyed, named, write, type WriteTarget } from '../../writing.ts';
+import type { MirrorWorld } from './mirror-world.ts';
+import type { Site } from './site.ts';
+import { commandOf, type KeyWrite, type WriteForm } from './writers.ts';
 
 const RULE = 'retries-cross-a-switch';
 /** Records expire after a day, which passes at once if a standby's clocks are that far ahead. */

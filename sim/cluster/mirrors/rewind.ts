@@ -1,9 +1,9 @@
 // The fault `rewind`: all data directories of the source are put back to an older copy. The source can't
 // know that, and takes new writes. Its mirrors and its backup may have changes that it has lost.
 
-import { Prng } from '../../prng.js';
-import type { PlannedFault } from '../fault-plan.js';
-import type { MirrorWorld } from './mirror-world.js';
+import { Prng } from '../../prng.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import type { MirrorWorld } from './mirror-world.ts';
 
 const LONGEST_DOWN_MS = 300;
 /** The mirrors stay cut off for up to this time, so that the source gets past their watermarks. */

@@ -5,28 +5,28 @@
 // Each site has key files, a backup target and feeds of its own. The operators of a standby keep asking
 // for its backup and feeds, so these begin right after a promotion.
 
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { withoutDiscardedRows } from '../../checkers/mirrors/branches.js';
-import { Prng } from '../../prng.js';
-import type { KeyFault } from '../encryption/encrypting.js';
-import { EtcdWorkload } from '../etcd/etcd-workload.js';
-import type { PlannedFault } from '../fault-plan.js';
-import { AttachedFeatures } from '../features/attached-features.js';
-import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
-import { Rooms } from '../rooms/rooms.js';
-import { FIRST_FEATURE_FAULT, ROOM_SEEDS, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.js';
-import { Splitting } from '../splits/splitting.js';
-import { repairLimitMs } from '../faults/damage-tables.js';
-import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
-import type { ZoneLoss } from '../zones/zoned-cluster.js';
-import { drawMirrorFaults, Infliction, type MirrorFault } from './mirror-faults.js';
-import { drawWorkload, MirrorWorkload, type MirrorWorkloadShape } from './mirror-workload.js';
-import { MirrorWorld, type WorldShape } from './mirror-world.js';
-import { drawSiteFaults, inflictOnSites, type SiteFaults } from './site-faults.js';
-import { SiteOracle } from './site-oracle.js';
-import type { Site } from './site.js';
-import { drawLayout, drawZoneLoss, loseZone } from './source-zones.js';
-import { checkDiverged, drawSwitches, switchOver, withRewind, type Switch } from './switches.js';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import { withoutDiscardedRows } from '../../checkers/mirrors/branches.ts';
+import { Prng } from '../../prng.ts';
+import type { KeyFault } from '../encryption/encrypting.ts';
+import { EtcdWorkload } from '../etcd/etcd-workload.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import { AttachedFeatures } from '../features/attached-features.ts';
+import { diceOf, NO_FEATURES, type Features } from '../features/features.ts';
+import { Rooms } from '../rooms/rooms.ts';
+import { FIRST_FEATURE_FAULT, ROOM_SEEDS, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.ts';
+import { Splitting } from '../splits/splitting.ts';
+import { repairLimitMs } from '../faults/damage-tables.ts';
+import { ZONE_SLOWNESS } from '../zones/zone-layout.ts';
+import type { ZoneLoss } from '../zones/zoned-cluster.ts';
+import { drawMirrorFaults, Infliction, type MirrorFault } from './mirror-faults.ts';
+import { drawWorkload, MirrorWorkload, type MirrorWorkloadShape } from './mirror-workload.ts';
+import { MirrorWorld, type WorldShape } from './mirror-world.ts';
+import { drawSiteFaults, inflictOnSites, type SiteFaults } from './site-faults.ts';
+import { SiteOracle } from './site-oracle.ts';
+import type { Site } from './site.ts';
+import { drawLayout, drawZoneLoss, loseZone } from './source-zones.ts';
+import { checkDiverged, drawSwitches, switchOver, withRewind, type Switch } from './switches.ts';
 
 export const MIRROR_FAULTS_MS = 15_000;
 /** The seed offset that makes these runs independent of other runs. */

@@ -1,15 +1,15 @@
 // The faults of ordinary runs within one cluster of a world: faults at failpoints, and disks that fail or lose data.
 
-import { FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
-import type { Prng } from '../../prng.js';
-import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from '../armed-failpoints.js';
-import { ClientHistory } from '../client-history.js';
-import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';
-import { inflict } from '../faults.js';
-import type { Splitting } from '../splits/splitting.js';
-import type { Fault } from '../swarm.js';
-import type { MirrorWorld } from './mirror-world.js';
-import type { Site } from './site.js';
+import { FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.ts';
+import type { Prng } from '../../prng.ts';
+import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from '../armed-failpoints.ts';
+import { ClientHistory } from '../client-history.ts';
+import { drawFaultPlan, type PlannedFault } from '../fault-plan.ts';
+import { inflict } from '../faults.ts';
+import type { Splitting } from '../splits/splitting.ts';
+import type { Fault } from '../swarm.ts';
+import type { MirrorWorld } from './mirror-world.ts';
+import type { Site } from './site.ts';
 
 const OF_ANY_DISK = ['power-loss', 'disk-full', 'disk-error', 'slow-log'] as const;
 /** These faults lose data, which two other disks must therefore have. */

@@ -1,12 +1,12 @@
-import type { BackupClaim, Restored } from '../../checkers/backups.js';
-import type { FeedFolder } from '../../checkers/feed-files.js';
-import type { FeedRun } from '../../checkers/feeds.js';
-import { findInClaims, findInFeedFolder, findInFeedRun, findInRestore } from '../../checkers/mirrors/deliveries.js';
-import type { RowHistory } from '../../checkers/queries/row-history.js';
-import { HistoryViolation } from '../check-history.js';
-import type { Oracle } from '../features/oracle.js';
-import type { MirrorWorld } from './mirror-world.js';
-import type { Site } from './site.js';
+import type { BackupClaim, Restored } from '../../checkers/backups.ts';
+import type { FeedFolder } from '../../checkers/feed-files.ts';
+import type { FeedRun } from '../../checkers/feeds.ts';
+import { findInClaims, findInFeedFolder, findInFeedRun, findInRestore } from '../../checkers/mirrors/deliveries.ts';
+import type { RowHistory } from '../../checkers/queries/row-history.ts';
+import { HistoryViolation } from '../check-history.ts';
+import type { Oracle } from '../features/oracle.ts';
+import type { MirrorWorld } from './mirror-world.ts';
+import type { Site } from './site.ts';
 
 /** Judges the feeds and the backup of a site by the last branch of which that site was the source. */
 export class SiteOracle implements Oracle {

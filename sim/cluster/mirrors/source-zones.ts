@@ -1,15 +1,15 @@
 // In a run with zones and mirrors, the source and its standby each have one node in each of three zones.
 // When all other faults are over, the source loses a zone.
 
-import { Prng } from '../../prng.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { PlannedFault } from '../fault-plan.js';
-import { keyIn } from '../zones/key-in.js';
-import { ROUND_TRIPS_MS } from '../zones/scenario.js';
-import { linksOf, zonesIn, type ZoneLayout } from '../zones/zone-layout.js';
-import { PROBE_EVERY_MS, SERVES_WITHIN_MS } from '../zones/zone-loss.js';
-import { ZONE_LOSSES, ZonedCluster, type ZoneLoss } from '../zones/zoned-cluster.js';
-import type { MirrorWorld } from './mirror-world.js';
+import { Prng } from '../../prng.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import { keyIn } from '../zones/key-in.ts';
+import { ROUND_TRIPS_MS } from '../zones/scenario.ts';
+import { linksOf, zonesIn, type ZoneLayout } from '../zones/zone-layout.ts';
+import { PROBE_EVERY_MS, SERVES_WITHIN_MS } from '../zones/zone-loss.ts';
+import { ZONE_LOSSES, ZonedCluster, type ZoneLoss } from '../zones/zoned-cluster.ts';
+import type { MirrorWorld } from './mirror-world.ts';
 
 const ZONES = 'abc';
 const LOSS_NUMBER = 200;

@@ -3,19 +3,19 @@
 // Or the source is rewound, after which the operator may try a planned promotion.
 
 import assert from 'node:assert/strict';
-import { errorOrThrow } from '../../../src/base/errors.js';
-import { Prng } from '../../prng.js';
-import type { PromotionJson } from '../../../src/base/promotion-json.js';
-import { KEEPS_ITS_MARK } from '../../checkers/mirrors/branches.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { never } from '../../ports/scheduler.js';
-import type { PlannedFault } from '../fault-plan.js';
-import { cutPairs, restart } from '../faults/inflict.js';
-import type { Host } from '../host.js';
-import { Infliction, type MirrorFault } from './mirror-faults.js';
-import type { MirrorWorld } from './mirror-world.js';
-import { rewind } from './rewind.js';
-import type { Site } from './site.js';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import { Prng } from '../../prng.ts';
+import type { PromotionJson } from '../../../src/base/promotion-json.ts';
+import { KEEPS_ITS_MARK } from '../../checkers/mirrors/branches.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { never } from '../../ports/scheduler.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import { cutPairs, restart } from '../faults/inflict.ts';
+import type { Host } from '../host.ts';
+import { Infliction, type MirrorFault } from './mirror-faults.ts';
+import type { MirrorWorld } from './mirror-world.ts';
+import { rewind } from './rewind.ts';
+import type { Site } from './site.ts';
 
 export type Switch = PlannedFault<'planned-promotion' | 'forced-promotion' | 'rewind'>;
 

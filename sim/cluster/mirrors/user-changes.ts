@@ -1,13 +1,13 @@
 // An administrator who creates users with tokens at the source, and removes them again. Once there is a user, each
 // mirror needs a token too. Other clients need none, as authentication stays off.
 
-import { LISTED } from '../../../src/database/access/auth-config.js';
-import type { Role } from '../../../src/base/roles.js';
-import { errorOrThrow } from '../../../src/base/errors.js';
-import type { Prng } from '../../prng.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { ADMINISTRATOR } from '../sim-cluster.js';
-import type { MirrorWorld } from './mirror-world.js';
+import { LISTED } from '../../../src/database/access/auth-config.ts';
+import type { Role } from '../../../src/base/roles.ts';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import type { Prng } from '../../prng.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { ADMINISTRATOR } from '../sim-cluster.ts';
+import type { MirrorWorld } from './mirror-world.ts';
 
 const CLERK: Role = { name: 'clerk', allow: [{ prefix: 'a/', rights: ['read'] }] };
 /** Tokens expire by each cluster's own clock, which may be a day ahead. */

@@ -1,12 +1,12 @@
-import { CairnError } from '../../../src/base/errors.js';
-import { recordPayloadStart } from '../../../src/storage/lsm/record.js';
-import type { Node } from '../../../src/server/node/node.js';
-import type { Change } from '../../../src/database/watch/change.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { SHOWS_THE_SOURCE, type Span, type Watched } from '../../checkers/mirrors/mirrors.js';
-import type { KeyEvent } from '../../checkers/mirrors/source-history.js';
-import { rangeOf, readAll, textOf, type Clients, type ClientWorld } from './clients.js';
-import type { Site } from './site.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { recordPayloadStart } from '../../../src/storage/lsm/record.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import type { Change } from '../../../src/database/watch/change.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { SHOWS_THE_SOURCE, type Span, type Watched } from '../../checkers/mirrors/mirrors.ts';
+import type { KeyEvent } from '../../checkers/mirrors/source-history.ts';
+import { rangeOf, readAll, textOf, type Clients, type ClientWorld } from './clients.ts';
+import type { Site } from './site.ts';
 
 /** A client that follows some prefixes, and resumes with `since` at whichever site it comes to. */
 export class Watcher {

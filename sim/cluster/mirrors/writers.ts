@@ -1,10 +1,10 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { Answer, Command } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import type { AnsweredWrite } from '../../checkers/mirrors/mirrors.js';
-import { putOf, write, type WriteTarget } from '../../writing.js';
-import type { Clients, ClientWorld } from './clients.js';
-import type { Site } from './site.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Answer, Command } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import type { AnsweredWrite } from '../../checkers/mirrors/mirrors.ts';
+import { putOf, write, type WriteTarget } from '../../writing.ts';
+import type { Clients, ClientWorld } from './clients.ts';
+import type { Site } from './site.ts';
 
 export interface KeyWrite {
   readonly key: string;

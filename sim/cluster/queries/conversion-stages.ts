@@ -1,5 +1,5 @@
-import { SCHEMA_SET, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
-import type { Node } from '../../../src/server/node/node.js';
+import { SCHEMA_SET, type SchemaSet } from '../../../src/database/schemas/schema-set.ts';
+import type { Node } from '../../../src/server/node/node.ts';
 
 /** The stages of src/database/index-catalog/conversion.ts, in their order. Successors exist from `building` on. */
 export const STAGES = ['old version', 'upgraded', 'building', 'switched', 'ended'] as const;

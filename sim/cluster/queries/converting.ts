@@ -2,19 +2,19 @@
 // must exist before the first node starts. A run calls `inflict` beside its other faults. When all nodes are back, it
 // calls `finishUpgrade`, lets its splits end, and calls `finish`.
 
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import { Prng } from '../../prng.js';
-import { exit, losePower } from '../failpoint-faults.js';
-import type { PlannedFault } from '../fault-plan.js';
-import { restart } from '../faults/inflict.js';
-import type { Host } from '../host.js';
-import { OperatorCalls } from '../operator-calls.js';
-import type { SimCluster } from '../sim-cluster.js';
-import type { Swarm } from '../swarm.js';
-import { stageOf, STAGES, type Stage } from './conversion-stages.js';
-import type { QueryWorkload } from './query-workload.js';
+import { FEATURE_VERSIONS } from '../../../src/base/versions.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import { Prng } from '../../prng.ts';
+import { exit, losePower } from '../failpoint-faults.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import { restart } from '../faults/inflict.ts';
+import type { Host } from '../host.ts';
+import { OperatorCalls } from '../operator-calls.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { Swarm } from '../swarm.ts';
+import { stageOf, STAGES, type Stage } from './conversion-stages.ts';
+import type { QueryWorkload } from './query-workload.ts';
 
 const NEW_VERSION = FEATURE_VERSIONS['ordered-times'];
 /** A conversion ends one history window after its switch, so a run cannot afford a longer window. */

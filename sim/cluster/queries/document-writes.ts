@@ -1,5 +1,5 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../prng.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Prng } from '../../prng.ts';
 import type {
   Answer,
   BatchOperation,
@@ -7,12 +7,12 @@ import type {
   Expiry,
   Patch,
   TxnOperation,
-} from '../../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import type { AnsweredWrite } from '../../checkers/queries/real-time.js';
-import { deletionOf, placed, putOf, write } from '../../writing.js';
-import { anyDocument, anyMergePatch } from './documents.js';
-import type { QueryWorld } from './query-world.js';
+} from '../../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import type { AnsweredWrite } from '../../checkers/queries/real-time.ts';
+import { deletionOf, placed, putOf, write } from '../../writing.ts';
+import { anyDocument, anyMergePatch } from './documents.ts';
+import type { QueryWorld } from './query-world.ts';
 
 /** Most TTLs expire within a run. The shortest can expire while a transaction has locked their key. */
 const TTLS_SECONDS = [0.005, 0.03, 0.2, 1, 3600];

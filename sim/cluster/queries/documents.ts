@@ -1,7 +1,7 @@
 // The documents of a run and the questions about them. Members have few different values, so that
 // most filters match some documents, and many documents tie in a sort.
 
-import type { Prng } from '../../prng.js';
+import type { Prng } from '../../prng.ts';
 import type {
   ComputeJson,
   Filter,
@@ -9,9 +9,9 @@ import type {
   FilterOperators,
   GroupByJson,
   IndexDefinitionJson,
-} from '../../../src/base/query-json.js';
-import type { SelectionJson } from '../../checkers/queries/request-json.js';
-import type { Question } from '../../checkers/queries/answers.js';
+} from '../../../src/base/query-json.ts';
+import type { SelectionJson } from '../../checkers/queries/request-json.ts';
+import type { Question } from '../../checkers/queries/answers.ts';
 
 export const DOCUMENTS = 'doc:';
 /** The keys of all other clients sort at or after this key. */

@@ -1,21 +1,21 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { IndexDefinitionJson } from '../../../src/base/query-json.js';
-import type { Delete, Patch, SessionCall } from '../../../src/database/commands/command.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { IndexDefinitionJson } from '../../../src/base/query-json.ts';
+import type { Delete, Patch, SessionCall } from '../../../src/database/commands/command.ts';
 import {
   FilteredWriteStep,
   type FilteredWrite,
   type RunPosition,
   type StepContext,
   type StepResult,
-} from '../../../src/database/service/filtered-write.js';
-import { newRunId } from '../../../src/database/service/run-slots.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { SESSION_CLIENT_BYTES } from '../../../src/encoding/codec/client-hot-codec.js';
-import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';
-import type { FilteredRun } from '../../checkers/queries/filtered-writes.js';
-import type { Prng } from '../../prng.js';
-import { anyMergePatch, anyQuestion, DOCUMENTS } from './documents.js';
-import type { QueryWorld } from './query-world.js';
+} from '../../../src/database/service/filtered-write.ts';
+import { newRunId } from '../../../src/database/service/run-slots.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { SESSION_CLIENT_BYTES } from '../../../src/encoding/codec/client-hot-codec.ts';
+import { parseQuery } from '../../../src/encoding/json/query/parse-request.ts';
+import type { FilteredRun } from '../../checkers/queries/filtered-writes.ts';
+import type { Prng } from '../../prng.ts';
+import { anyMergePatch, anyQuestion, DOCUMENTS } from './documents.ts';
+import type { QueryWorld } from './query-world.ts';
 
 /** The share of runs whose steps are divided and repeated, as by the TypeScript client. The others are as over HTTP. */
 const REPEATED_SHARE = 0.6;

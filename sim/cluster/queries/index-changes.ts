@@ -1,10 +1,10 @@
-import type { Prng } from '../../prng.js';
-import type { IndexDefinitionJson, IndexJson } from '../../../src/base/query-json.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { OperatorCalls } from '../operator-calls.js';
-import { anyDefinition } from './documents.js';
-import type { QueryWorld } from './query-world.js';
+import type { Prng } from '../../prng.ts';
+import type { IndexDefinitionJson, IndexJson } from '../../../src/base/query-json.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { OperatorCalls } from '../operator-calls.ts';
+import { anyDefinition } from './documents.ts';
+import type { QueryWorld } from './query-world.ts';
 
 const TIMEOUT_MS = 3_000;
 /** A build takes some milliseconds, so other faults seldom change its leader. */

@@ -1,19 +1,19 @@
-import { CairnError } from '../../../src/base/errors.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { checkAgainstModel } from '../../checkers/queries/answers.js';
-import { checkConversion } from '../../checkers/queries/conversion.js';
-import { checkFilteredRun, type FilteredRun } from '../../checkers/queries/filtered-writes.js';
-import { IndexRowChecker, setsIn, type StoredSet } from '../../checkers/queries/index-rows.js';
-import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.js';
-import { RowHistory } from '../../checkers/queries/row-history.js';
-import { WrittenEntries, type Row, type WrittenEntry } from '../../checkers/queries/written-entries.js';
-import type { DocumentWrites } from './document-writes.js';
-import type { IndexChanges } from './index-changes.js';
-import type { QueryWorld } from './query-world.js';
-import type { Querying } from './querying.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { checkAgainstModel } from '../../checkers/queries/answers.ts';
+import { checkConversion } from '../../checkers/queries/conversion.ts';
+import { checkFilteredRun, type FilteredRun } from '../../checkers/queries/filtered-writes.ts';
+import { IndexRowChecker, setsIn, type StoredSet } from '../../checkers/queries/index-rows.ts';
+import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.ts';
+import { RowHistory } from '../../checkers/queries/row-history.ts';
+import { WrittenEntries, type Row, type WrittenEntry } from '../../checkers/queries/written-entries.ts';
+import type { DocumentWrites } from './document-writes.ts';
+import type { IndexChanges } from './index-changes.ts';
+import type { QueryWorld } from './query-world.ts';
+import type { Querying } from './querying.ts';
 
 /** In a healed cluster, builds and removals end within this time. */
 const FINISH_MS = 20_000;

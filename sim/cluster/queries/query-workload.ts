@@ -1,13 +1,13 @@
-import type { Question } from '../../checkers/queries/answers.js';
-import type { Prng } from '../../prng.js';
-import type { QuerySetup } from '../sim-cluster.js';
-import { DocumentWrites } from './document-writes.js';
-import { anyDefinitionWithTimes, anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.js';
-import { writeByAnyFilter } from './filtered-writing.js';
-import { IndexChanges } from './index-changes.js';
-import { QueryChecks } from './query-checks.js';
-import { QueryWorld, type QueryWorldOptions } from './query-world.js';
-import { Querying, withMembers } from './querying.js';
+import type { Question } from '../../checkers/queries/answers.ts';
+import type { Prng } from '../../prng.ts';
+import type { QuerySetup } from '../sim-cluster.ts';
+import { DocumentWrites } from './document-writes.ts';
+import { anyDefinitionWithTimes, anyQuestion, BEHIND_DOCUMENTS, documentKeys } from './documents.ts';
+import { writeByAnyFilter } from './filtered-writing.ts';
+import { IndexChanges } from './index-changes.ts';
+import { QueryChecks } from './query-checks.ts';
+import { QueryWorld, type QueryWorldOptions } from './query-world.ts';
+import { Querying, withMembers } from './querying.ts';
 
 /** The longest pauses of all writers together, and of all querying clients. They keep a run short. */
 const WRITE_PAUSE_MS = 25;

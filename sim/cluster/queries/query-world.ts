@@ -1,15 +1,15 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { Prng } from '../../prng.js';
-import type { Service } from '../../../src/database/service/service.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import type { Answer } from '../../checkers/queries/answers.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Running } from '../host.js';
-import type { Reached } from '../reached.js';
-import { arriving } from '../sim-client.js';
-import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.js';
-import { schemaSetOf, stageOf } from './conversion-stages.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Prng } from '../../prng.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import type { Answer } from '../../checkers/queries/answers.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Running } from '../host.ts';
+import type { Reached } from '../reached.ts';
+import { arriving } from '../sim-client.ts';
+import { ADMINISTRATOR, type SimCluster } from '../sim-cluster.ts';
+import { schemaSetOf, stageOf } from './conversion-stages.ts';
 
 const TIMEOUT_MS = 2_500;
 /** No fault explains these answers to a valid request. */

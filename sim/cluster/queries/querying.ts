@@ -1,11 +1,11 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { GroupsJson } from '../../../src/base/query-json.js';
-import type { QueryPageJson } from '../../checkers/queries/request-json.js';
-import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { checkAgainstScan, type Answer, type AnsweredItem, type Question } from '../../checkers/queries/answers.js';
-import { stageOf } from './conversion-stages.js';
-import type { QueryWorld } from './query-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { GroupsJson } from '../../../src/base/query-json.ts';
+import type { QueryPageJson } from '../../checkers/queries/request-json.ts';
+import { parseAggregate, parseQuery } from '../../../src/encoding/json/query/parse-request.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { checkAgainstScan, type Answer, type AnsweredItem, type Question } from '../../checkers/queries/answers.ts';
+import { stageOf } from './conversion-stages.ts';
+import type { QueryWorld } from './query-world.ts';
 
 const TRIES_OF_PAGE = 3;
 const RETRY_MS = 30;

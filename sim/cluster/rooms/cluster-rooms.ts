@@ -1,7 +1,7 @@
-import { RowHistory } from '../../checkers/queries/row-history.js';
-import { CommittedRows } from '../committed-rows.js';
-import { QueryWorld, type QueryWorldOptions } from '../queries/query-world.js';
-import { Rooms } from './rooms.js';
+import { RowHistory } from '../../checkers/queries/row-history.ts';
+import { CommittedRows } from '../committed-rows.ts';
+import { QueryWorld, type QueryWorldOptions } from '../queries/query-world.ts';
+import { Rooms } from './rooms.ts';
 
 const PREFIX = 'chat:';
 const BEHIND_ROOMS = 'chat;';

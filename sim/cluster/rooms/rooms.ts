@@ -1,20 +1,20 @@
 // The clients of chat rooms. They append messages, update the room, and compare it with filters. Their rivals
 // are transactions across partitions, which lock the room, the key of a later message, or the range of all messages.
 
-import { CairnError } from '../../../src/base/errors.js';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import { SessionSlots } from '../../../src/client/session-slots.js';
-import type { Answer, Command, Compare, Patch, TxnOperation } from '../../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { checkRoom, messageKey, SQUATTER, type RoomAnswer, type RoomKeys } from '../../checkers/appends.js';
-import { checkPhantoms, type ComparedRange } from '../../checkers/phantoms.js';
-import type { RowHistory } from '../../checkers/queries/row-history.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Prng } from '../../prng.js';
-import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../writing.js';
-import type { Reached } from '../reached.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import { SessionSlots } from '../../../src/client/session-slots.ts';
+import type { Answer, Command, Compare, Patch, TxnOperation } from '../../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import { rangeCompareOf } from '../../../src/database/commands/range-compare.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { checkRoom, messageKey, SQUATTER, type RoomAnswer, type RoomKeys } from '../../checkers/appends.ts';
+import { checkPhantoms, type ComparedRange } from '../../checkers/phantoms.ts';
+import type { RowHistory } from '../../checkers/queries/row-history.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Prng } from '../../prng.ts';
+import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../writing.ts';
+import type { Reached } from '../reached.ts';
 
 const TAGS = ['7', '8'];
 const SPEAKERS = ['ann', 'bob'];

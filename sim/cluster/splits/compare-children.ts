@@ -1,7 +1,7 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { PreparedSplit, Seal } from '../../../src/replication/cluster/members/split-state.js';
-import { NO_MEMBER } from '../../../src/replication/raft/entry.js';
-import type { Node } from '../../../src/server/node/node.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { PreparedSplit, Seal } from '../../../src/replication/cluster/members/split-state.ts';
+import { NO_MEMBER } from '../../../src/replication/raft/entry.ts';
+import type { Node } from '../../../src/server/node/node.ts';
 import {
   ATTACHMENTS,
   CLUSTER_DATA,
@@ -12,9 +12,9 @@ import {
   spaceOf,
   TRANSACTIONS,
   USER_DATA,
-} from '../../../src/storage/lsm/row-key.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { childrenProblem, type ScannedRow } from '../../checkers/split-children.js';
+} from '../../../src/storage/lsm/row-key.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { childrenProblem, type ScannedRow } from '../../checkers/split-children.ts';
 
 const WITH_HISTORY = [USER_DATA, CLUSTER_DATA, TRANSACTIONS, EXPIRIES, INDEXES, ATTACHMENTS];
 /** The past revisions that are compared, as distances from the seal in microseconds. */

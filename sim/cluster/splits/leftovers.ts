@@ -1,5 +1,5 @@
-import type { Host } from '../host.js';
-import { identityOn } from './split-watch.js';
+import type { Host } from '../host.ts';
+import { identityOn } from './split-watch.ts';
 
 /** Describes what a split has left on a node that runs, or returns null. */
 export function leftoverOf({ name, running }: Host): string | null {

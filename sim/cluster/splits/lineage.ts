@@ -2,8 +2,8 @@
 // by a number that is unique within a run. Until the first split, that number is the group's id. Afterwards it also
 // has the partition count: 8003 is the group with the id 3 among 8 partitions.
 
-import type { PreparedSplit } from '../../../src/replication/cluster/members/split-state.js';
-import { META_GROUP, partitionOfGroup } from '../../../src/replication/groups/group-ids.js';
+import type { PreparedSplit } from '../../../src/replication/cluster/members/split-state.ts';
+import { META_GROUP, partitionOfGroup } from '../../../src/replication/groups/group-ids.ts';
 
 const IDS_PER_COUNT = 1000;
 

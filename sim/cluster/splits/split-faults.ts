@@ -1,8 +1,8 @@
 // A split passes each of its failpoints only a few times, so the random faults at armed failpoints would rarely hit it.
 // These faults wait until a split gets to their step.
 
-import type { Failpoint } from '../../../src/base/failpoints.js';
-import { Prng } from '../../prng.js';
+import type { Failpoint } from '../../../src/base/failpoints.ts';
+import { Prng } from '../../prng.ts';
 import {
   cutOff,
   exit,
@@ -12,8 +12,8 @@ import {
   pause,
   type FailpointFault,
   type FaultWorld,
-} from '../failpoint-faults.js';
-import type { PlannedFault } from '../fault-plan.js';
+} from '../failpoint-faults.ts';
+import type { PlannedFault } from '../fault-plan.ts';
 
 /** The longest time until a fault is undone. */
 const UNDONE_MS = 1000;

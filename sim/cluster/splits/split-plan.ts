@@ -1,7 +1,7 @@
-import { FAILPOINTS, type Failpoint } from '../../../src/base/failpoints.js';
-import type { Prng } from '../../prng.js';
-import type { PlannedFault } from '../fault-plan.js';
-import { MAX_FEW_GROUPS } from '../swarm.js';
+import { FAILPOINTS, type Failpoint } from '../../../src/base/failpoints.ts';
+import type { Prng } from '../../prng.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import { MAX_FEW_GROUPS } from '../swarm.ts';
 
 export const SPLIT_REQUESTS = ['manual-split', 'automatic-split', 'cancelled-split', 'retargeted-split'] as const;
 export const SPLIT_FAILPOINTS = Object.keys(FAILPOINTS).filter((name) => name.startsWith('split-')) as Failpoint[];

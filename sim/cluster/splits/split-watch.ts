@@ -1,18 +1,18 @@
 // Notices the splits of one cluster, whoever has requested them, and checks their rules. `RaftWatch` checks what
 // concerns logs: that no row follows a seal, and that children keep their voters.
 
-import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { committedSplit } from '../../../src/replication/cluster/members/prepared-split.js';
-import type { PreparedSplit } from '../../../src/replication/cluster/members/split-state.js';
-import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
-import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { SplitReasons } from '../../checkers/split-reasons.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimDisk } from '../../ports/sim-disk.js';
-import { Prng } from '../../prng.js';
-import { DATA_DIR, type Host, type Running } from '../host.js';
-import type { Reached } from '../reached.js';
-import { compareChildren } from './compare-children.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.ts';
+import { committedSplit } from '../../../src/replication/cluster/members/prepared-split.ts';
+import type { PreparedSplit } from '../../../src/replication/cluster/members/split-state.ts';
+import { readCheckedJson } from '../../../src/encoding/codec/checked-json.ts';
+import { InvariantViolation } from '../../checkers/invariant-violation.ts';
+import { SplitReasons } from '../../checkers/split-reasons.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { SimDisk } from '../../ports/sim-disk.ts';
+import { Prng } from '../../prng.ts';
+import { DATA_DIR, type Host, type Running } from '../host.ts';
+import type { Reached } from '../reached.ts';
+import { compareChildren } from './compare-children.ts';
 
 const LOOK_EVERY_MS = 5;
 /** Nodes that switch later than this were down, and their start looks again. */

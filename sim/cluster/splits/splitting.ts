@@ -1,17 +1,17 @@
 // The operator who splits the partitions of one cluster during a run. It must exist before the first node starts. A run
 // calls `inflict` beside its other faults, and `finish` when all nodes are back.
 
-import type { SplitRequest } from '../../../src/database/splits/requests.js';
-import type { SplitTuning } from '../../../src/database/splits/tuning.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import { Prng } from '../../prng.js';
-import { restart } from '../faults/inflict.js';
-import type { Host } from '../host.js';
-import { OperatorCalls } from '../operator-calls.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { leftoverOf } from './leftovers.js';
-import { SplitFaults } from './split-faults.js';
-import type { PlannedSplit, SplitPlan } from './split-plan.js';
+import type { SplitRequest } from '../../../src/database/splits/requests.ts';
+import type { SplitTuning } from '../../../src/database/splits/tuning.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import { Prng } from '../../prng.ts';
+import { restart } from '../faults/inflict.ts';
+import type { Host } from '../host.ts';
+import { OperatorCalls } from '../operator-calls.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { leftoverOf } from './leftovers.ts';
+import { SplitFaults } from './split-faults.ts';
+import type { PlannedSplit, SplitPlan } from './split-plan.ts';
 
 const TIMEOUT_MS = 1500;
 const POLL_MS = 50;

@@ -1,11 +1,11 @@
-import { xxHash32 } from '../../../src/base/hash.js';
-import { partitionOf } from '../../../src/base/placement.js';
-import { META_GROUP } from '../../../src/replication/groups/group-ids.js';
-import { steadyMajority, type SteadyMajority } from '../../checkers/steady-majority.js';
-import type { Reached } from '../reached.js';
-import type { SimCluster } from '../sim-cluster.js';
-import type { Workload } from '../workload.js';
-import { RECONNECT_MS, type Health } from './health.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { partitionOf } from '../../../src/base/placement.ts';
+import { META_GROUP } from '../../../src/replication/groups/group-ids.ts';
+import { steadyMajority, type SteadyMajority } from '../../checkers/steady-majority.ts';
+import type { Reached } from '../reached.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { Workload } from '../workload.ts';
+import { RECONNECT_MS, type Health } from './health.ts';
 
 /**
  * Rule recovery-within-5-s allows 5 s. Nodes need up to 3 s of it to find each other

@@ -1,6 +1,6 @@
-import { Streaks } from '../../checkers/streaks.js';
-import type { SimCluster } from '../sim-cluster.js';
-import type { Health } from './health.js';
+import { Streaks } from '../../checkers/streaks.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { Health } from './health.ts';
 
 /** This spans many batch windows, even on the slowest clock. */
 const DEFERRED_MS = 500;

@@ -1,7 +1,7 @@
-import { FEW_SEGMENTS } from '../../../src/replication/groups/log-release.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { isKeptForReaders } from './node-bounds.js';
+import { FEW_SEGMENTS } from '../../../src/replication/groups/log-release.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { isKeptForReaders } from './node-bounds.ts';
 
 const FLUSH_MS = 5_000;
 

@@ -1,8 +1,8 @@
-import type { Group } from '../../../src/replication/groups/group.js';
-import type { WorkingReplica } from '../../checkers/steady-majority.js';
-import { Streaks } from '../../checkers/streaks.js';
-import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import type { WorkingReplica } from '../../checkers/steady-majority.ts';
+import { Streaks } from '../../checkers/streaks.ts';
+import { DEFAULT_LOG_WRITE_MS, type Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 /** After an outage a connection's next try may take up to 3 s, as with TCP (`sim-pipe.ts`). */
 export const RECONNECT_MS = 3_000;

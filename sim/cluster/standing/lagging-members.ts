@@ -1,6 +1,6 @@
-import { Streaks } from '../../checkers/streaks.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { RECONNECT_MS, type Health } from './health.js';
+import { Streaks } from '../../checkers/streaks.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { RECONNECT_MS, type Health } from './health.ts';
 
 /** With `Health.settlingMs` this is at most 5 s. */
 const PROBED_MS = 2_000;

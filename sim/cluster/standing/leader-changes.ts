@@ -1,6 +1,6 @@
-import { steadyMajority } from '../../checkers/steady-majority.js';
-import type { Election } from '../raft-watch.js';
-import { RECONNECT_MS, type Health } from './health.js';
+import { steadyMajority } from '../../checkers/steady-majority.ts';
+import type { Election } from '../raft-watch.ts';
+import { RECONNECT_MS, type Health } from './health.ts';
 
 /**
  * If a leader was deposed while it was unreachable, its successor may be elected up to this long after it is reachable

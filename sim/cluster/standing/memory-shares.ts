@@ -1,14 +1,14 @@
 // Checks the rule memory-is-budgeted. The values of a run are too small to exhaust a budget, so further readers count
 // each value as a large one. They read through the real service under all faults, and some never take their response.
 
-import { errorOrThrow } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/ports/backoff.js';
-import type { MemoryBudget } from '../../../src/ports/memory-budget.js';
-import { withResponseMemory } from '../../../src/ports/response-memory.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Prng } from '../../prng.js';
-import type { Running } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
+import { errorOrThrow } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/ports/backoff.ts';
+import type { MemoryBudget } from '../../../src/ports/memory-budget.ts';
+import { withResponseMemory } from '../../../src/ports/response-memory.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Prng } from '../../prng.ts';
+import type { Running } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
 
 const BURSTS = 3;
 const READERS = 6;

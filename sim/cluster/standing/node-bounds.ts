@@ -1,9 +1,9 @@
-import { entryBytes } from '../../../src/replication/raft/entry.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import type { Running } from '../host.js';
-import { MAX_UNCOMMITTED_BYTES, type SimCluster } from '../sim-cluster.js';
-import type { Health } from './health.js';
-import { brokenMemoryBound } from './memory-shares.js';
+import { entryBytes } from '../../../src/replication/raft/entry.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import type { Running } from '../host.ts';
+import { MAX_UNCOMMITTED_BYTES, type SimCluster } from '../sim-cluster.ts';
+import type { Health } from './health.ts';
+import { brokenMemoryBound } from './memory-shares.ts';
 
 /** The segments that may be written between the log's request for a flush and the end of that flush. */
 const SEGMENTS_DURING_FLUSH = 4;

@@ -2,10 +2,10 @@
 // every block as large. A reservation that leaks, or a holder that waits for another scan, then stops all scans of its
 // node, which the workload's checks of availability report.
 
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import type { SeekLimits } from '../../../src/storage/engine/seek-memory.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Host } from '../host.js';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import type { SeekLimits } from '../../../src/storage/engine/seek-memory.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Host } from '../host.ts';
 
 /** A cursor over a few rows may pause, and larger cursors need the overdraft. */
 export const TINY_SEEKS: SeekLimits = { maxBytes: 2048, largeBlockBytes: 1, minSeekBytes: 1 };

@@ -1,14 +1,14 @@
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { PlannedFault } from '../fault-plan.js';
-import type { Reached } from '../reached.js';
-import type { SimCluster } from '../sim-cluster.js';
-import type { Workload } from '../workload.js';
-import { Availability } from './availability.js';
-import { DeferredEntries } from './deferred-entries.js';
-import { Health } from './health.js';
-import { LaggingMembers } from './lagging-members.js';
-import { LeaderChanges } from './leader-changes.js';
-import { NodeBounds } from './node-bounds.js';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { PlannedFault } from '../fault-plan.ts';
+import type { Reached } from '../reached.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { Workload } from '../workload.ts';
+import { Availability } from './availability.ts';
+import { DeferredEntries } from './deferred-entries.ts';
+import { Health } from './health.ts';
+import { LaggingMembers } from './lagging-members.ts';
+import { LeaderChanges } from './leader-changes.ts';
+import { NodeBounds } from './node-bounds.ts';
 
 const POLL_INTERVAL_MS = 100;
 /** A report omits the faults that ended more than this long before the violation. */

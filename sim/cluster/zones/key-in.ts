@@ -1,4 +1,4 @@
-import { hashKey } from '../../../src/database/commands/key.js';
+import { hashKey } from '../../../src/database/commands/key.ts';
 
 /** The first key with this prefix and a number that lies in the partition. */
 export function keyIn(partition: number, partitions: number, prefix = 'probe:'): string {

@@ -1,7 +1,7 @@
-import type { Prng } from '../../prng.js';
-import { drawSwarm, mostlyTransactions, withTransactions, type Fault, type Swarm } from '../swarm.js';
-import { linksOf, zonesIn, type ZoneLayout } from './zone-layout.js';
-import { ZONE_LOSSES, type ZoneLoss } from './zoned-cluster.js';
+import type { Prng } from '../../prng.ts';
+import { drawSwarm, mostlyTransactions, withTransactions, type Fault, type Swarm } from '../swarm.ts';
+import { linksOf, zonesIn, type ZoneLayout } from './zone-layout.ts';
+import { ZONE_LOSSES, type ZoneLoss } from './zoned-cluster.ts';
 
 export interface PlannedLoss {
   readonly zone: string;

@@ -1,8 +1,8 @@
-import type { Scheduler } from '../../ports/scheduler.js';
-import type { Host } from '../host.js';
-import type { SimCluster } from '../sim-cluster.js';
-import type { Workload } from '../workload.js';
-import { keyIn } from './key-in.js';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import type { Host } from '../host.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { Workload } from '../workload.ts';
+import { keyIn } from './key-in.ts';
 
 export const SERVES_WITHIN_MS = 5_000;
 /** A probe does not wait for the one before it, which may have gone to the lost zone. */

@@ -1,10 +1,10 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { Scheduler } from '../../ports/scheduler.js';
-import { cutPairs, restart, type Undo } from '../faults/inflict.js';
-import type { Host } from '../host.js';
-import { arriving } from '../sim-client.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { zoneOf, type ZoneLayout } from './zone-layout.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Scheduler } from '../../ports/scheduler.ts';
+import { cutPairs, restart, type Undo } from '../faults/inflict.ts';
+import type { Host } from '../host.ts';
+import { arriving } from '../sim-client.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { zoneOf, type ZoneLayout } from './zone-layout.ts';
 
 /** How a zone is lost: its processes end, its machines lose power, or no packet crosses its border. */
 export const ZONE_LOSSES = ['zone-kill', 'zone-power-loss', 'zone-cut'] as const;

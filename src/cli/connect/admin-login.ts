@@ -1,12 +1,12 @@
 // In a container that has the administrator's password, commands log in by themselves. A Kubernetes Job or
 // `kubectl exec` therefore needs no shell to obtain a token.
 
-import { AuthError } from '../../client/errors.js';
-import { logIn } from '../../client/management/calls.js';
-import { rereader } from '../../platform/disk/user-text.js';
-import { readPasswordFile } from '../../platform/secrets/password-file.js';
-import { asUsage, CredentialsError, NotServingError } from '../exit-code.js';
-import { callHttpPort, type HttpPort } from './call-management.js';
+import { AuthError } from '../../client/errors.ts';
+import { logIn } from '../../client/management/calls.ts';
+import { rereader } from '../../platform/disk/user-text.ts';
+import { readPasswordFile } from '../../platform/secrets/password-file.ts';
+import { asUsage, CredentialsError, NotServingError } from '../exit-code.ts';
+import { callHttpPort, type HttpPort } from './call-management.ts';
 
 const VARIABLE = 'CAIRN_ADMIN_PASSWORD_FILE';
 /** A login lasts 12 hours. */

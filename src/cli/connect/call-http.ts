@@ -1,14 +1,14 @@
-import type { ClusterStatus } from '../../base/cluster-json.js';
-import type { Violation } from '../../base/errors.js';
-import { hostName, isLoopback } from '../../base/host-name.js';
-import { OLDEST_RELEASE, requireRelease } from '../../base/old-release.js';
-import { AuthError, ConflictError, MirrorError } from '../../client/errors.js';
-import { getCluster, type Call } from '../../client/management/calls.js';
-import { ClosedByServerError, type OutgoingRequest, type ReceivedResponse } from '../../platform/http/send-request.js';
-import { currentToken, fetchNode, tlsOptionsOf } from './fetch-node.js';
-import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
-import type { AccessOptions } from './token-option.js';
-import { errorMessage } from '../../base/error-message.js';
+import type { ClusterStatus } from '../../base/cluster-json.ts';
+import type { Violation } from '../../base/errors.ts';
+import { hostName, isLoopback } from '../../base/host-name.ts';
+import { OLDEST_RELEASE, requireRelease } from '../../base/old-release.ts';
+import { AuthError, ConflictError, MirrorError } from '../../client/errors.ts';
+import { getCluster, type Call } from '../../client/management/calls.ts';
+import { ClosedByServerError, type OutgoingRequest, type ReceivedResponse } from '../../platform/http/send-request.ts';
+import { currentToken, fetchNode, tlsOptionsOf } from './fetch-node.ts';
+import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.ts';
+import type { AccessOptions } from './token-option.ts';
+import { errorMessage } from '../../base/error-message.ts';
 
 /** A port of a node, and how to call it. */
 export interface NodePort extends AccessOptions {

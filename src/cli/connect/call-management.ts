@@ -1,22 +1,22 @@
 import type { Command } from 'commander';
-import type { ClusterStatus } from '../../base/cluster-json.js';
-import { requireRelease } from '../../base/old-release.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import { AuthError } from '../../client/errors.js';
-import { getCluster, getHistoryWindow, type Call } from '../../client/management/calls.js';
-import { UsageError } from '../exit-code.js';
-import type { OutgoingRequest } from '../../platform/http/send-request.js';
-import { callHttp, type NodePort } from './call-http.js';
+import type { ClusterStatus } from '../../base/cluster-json.ts';
+import { requireRelease } from '../../base/old-release.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import { AuthError } from '../../client/errors.ts';
+import { getCluster, getHistoryWindow, type Call } from '../../client/management/calls.ts';
+import { UsageError } from '../exit-code.ts';
+import type { OutgoingRequest } from '../../platform/http/send-request.ts';
+import { callHttp, type NodePort } from './call-http.ts';
 import {
   addOutputOption,
   httpOption,
   managementOption,
   timeoutOption,
   type OutputOptions,
-} from './connection-options.js';
-import { useClockSteps } from '../terminal/cluster-times.js';
-import type { OutputFormat } from '../terminal/output.js';
-import { addAccessOptions } from './token-option.js';
+} from './connection-options.ts';
+import { useClockSteps } from '../terminal/cluster-times.ts';
+import type { OutputFormat } from '../terminal/output.ts';
+import { addAccessOptions } from './token-option.ts';
 
 type PortOptions = Omit<NodePort, 'address' | 'port'>;
 /** `management` and `http` are the values of the flags with these names: host:port. */

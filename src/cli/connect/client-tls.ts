@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { firstRemote } from '../../base/host-name.js';
-import type { ClientOptions, TlsFiles } from '../../client/options.js';
-import { rereader } from '../../platform/disk/user-text.js';
-import { UsageError } from '../exit-code.js';
-import type { AccessOptions } from './token-option.js';
-import { addTrustOptions, connectionOption, readPem, trustOf, type TlsOptions } from './fetch-node.js';
+import { firstRemote } from '../../base/host-name.ts';
+import type { ClientOptions, TlsFiles } from '../../client/options.ts';
+import { rereader } from '../../platform/disk/user-text.ts';
+import { UsageError } from '../exit-code.ts';
+import type { AccessOptions } from './token-option.ts';
+import { addTrustOptions, connectionOption, readPem, trustOf, type TlsOptions } from './fetch-node.ts';
 
 export interface ClientTlsOptions extends TlsOptions {
   readonly tlsCert?: string;

@@ -1,9 +1,9 @@
 import { Option, type Command } from 'commander';
-import { connectionOption } from './fetch-node.js';
-import { addClientTlsOptions, type ClientTlsOptions } from './client-tls.js';
-import { OUTPUT_FORMATS, type OutputFormat } from '../terminal/output.js';
-import { milliseconds } from '../input/numbers.js';
-import { addAccessOptions, type AccessOptions } from './token-option.js';
+import { connectionOption } from './fetch-node.ts';
+import { addClientTlsOptions, type ClientTlsOptions } from './client-tls.ts';
+import { OUTPUT_FORMATS, type OutputFormat } from '../terminal/output.ts';
+import { milliseconds } from '../input/numbers.ts';
+import { addAccessOptions, type AccessOptions } from './token-option.ts';
 
 export interface ConnectionOptions extends AccessOptions, ClientTlsOptions {
   readonly endpoints: string;

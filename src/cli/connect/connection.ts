@@ -1,14 +1,14 @@
 import { setTimeout as after } from 'node:timers/promises';
-import { clockStepsOf } from '../../client/clock-steps.js';
-import { useClockSteps } from '../terminal/cluster-times.js';
-import { demandRevision } from '../../client/bulk.js';
-import { CairnClient, UnavailableError } from '../../client/index.js';
-import { clientAccess } from './client-tls.js';
-import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
-import { nodeUrl } from './call-http.js';
-import type { ConnectionOptions } from './connection-options.js';
-import { messageOf, NotServingError, UsageError } from '../exit-code.js';
-import type { ConsistencyFlags } from '../input/consistency-options.js';
+import { clockStepsOf } from '../../client/clock-steps.ts';
+import { useClockSteps } from '../terminal/cluster-times.ts';
+import { demandRevision } from '../../client/bulk.ts';
+import { CairnClient, UnavailableError } from '../../client/index.ts';
+import { clientAccess } from './client-tls.ts';
+import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.ts';
+import { nodeUrl } from './call-http.ts';
+import type { ConnectionOptions } from './connection-options.ts';
+import { messageOf, NotServingError, UsageError } from '../exit-code.ts';
+import type { ConsistencyFlags } from '../input/consistency-options.ts';
 
 export interface ClientOptions extends ConnectionOptions, ConsistencyFlags {
   /**

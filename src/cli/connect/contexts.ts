@@ -1,10 +1,10 @@
 import { statSync } from 'node:fs';
 import path from 'node:path';
-import { parseJsonText } from '../../base/parse-json.js';
-import { readTextFile, rereader } from '../../platform/disk/user-text.js';
-import { isToken } from '../../platform/secrets/token-file.js';
-import { UsageError } from '../exit-code.js';
-import { warn, type Terminal } from '../terminal/output.js';
+import { parseJsonText } from '../../base/parse-json.ts';
+import { readTextFile, rereader } from '../../platform/disk/user-text.ts';
+import { isToken } from '../../platform/secrets/token-file.ts';
+import { UsageError } from '../exit-code.ts';
+import { warn, type Terminal } from '../terminal/output.ts';
 
 /**
  * How to reach one cluster. The members are named as the options of commands, and paths are

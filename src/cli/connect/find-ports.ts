@@ -6,14 +6,14 @@
  * token. The host always comes from the URL, so a response can't direct a token to another host.
  */
 import { setTimeout as after } from 'node:timers/promises';
-import { isOldRelease, oldRelease } from '../../base/old-release.js';
-import type { PortName } from '../../server/api/operations/data-calls.js';
-import type { PortsAnswer } from '../../server/api/operations/ports.js';
-import { errorOf, reasonOf } from './call-http.js';
-import { clientTls } from './client-tls.js';
-import { messageOf, NotServingError, UsageError } from '../exit-code.js';
-import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
-import { portOf } from './node-urls.js';
+import { isOldRelease, oldRelease } from '../../base/old-release.ts';
+import type { PortName } from '../../server/api/operations/data-calls.ts';
+import type { PortsAnswer } from '../../server/api/operations/ports.ts';
+import { errorOf, reasonOf } from './call-http.ts';
+import { clientTls } from './client-tls.ts';
+import { messageOf, NotServingError, UsageError } from '../exit-code.ts';
+import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.ts';
+import { portOf } from './node-urls.ts';
 
 export interface FoundNode {
   /** The address of each wanted port: a URL, or host:port for the client port. */
@@ -144,7 +144,7 @@ async function checkManagementPort(url: URL, reported: PortsAnswer, search: Sear
 }
 
 async function checkClientPort(address: string, reported: PortsAnswer, { tls, timeoutMs }: Search): Promise<string> {
-  const { AuthError, CairnClient } = await import('../../client/index.js');
+  const { AuthError, CairnClient } = await import('../../client/index.ts');
   const options = { clientName: 'cairn-cli', connectTimeoutMs: timeoutMs, routing: false };
   const client = new CairnClient({ endpoints: [address], ...clientTls(tls), ...options });
   try {

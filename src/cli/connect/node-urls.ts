@@ -1,5 +1,5 @@
-import { hostName, isLoopback } from '../../base/host-name.js';
-import { UsageError } from '../exit-code.js';
+import { hostName, isLoopback } from '../../base/host-name.ts';
+import { UsageError } from '../exit-code.ts';
 
 const EXPECTED = 'expected the URL of a node, such as http://127.0.0.1:8080';
 

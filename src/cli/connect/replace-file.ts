@@ -1,6 +1,6 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { syncIfPossible } from '../../platform/disk/user-files.js';
+import { syncIfPossible } from '../../platform/disk/user-files.ts';
 
 /** Replaces a file atomically and durably. By default only its owner may read it. */
 export function replaceFile(file: string, text: string, mode = 0o600): void {

@@ -7,14 +7,14 @@
  * token from an environment variable goes to a context only if CAIRN_CONTEXT names that context.
  */
 import type { Command } from 'commander';
-import type { PortName } from '../../server/api/operations/data-calls.js';
-import { environmentName, isNearMiss, nearMissProblem } from '../../server/config/option-names.js';
-import { UsageError } from '../exit-code.js';
-import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.js';
-import { warn, type Terminal } from '../terminal/output.js';
-import { takeToken, usableToken } from './token-option.js';
-import { contextNamed, readContexts, savedToken, type Context } from './contexts.js';
-import { parseUrls } from './node-urls.js';
+import type { PortName } from '../../server/api/operations/data-calls.ts';
+import { environmentName, isNearMiss, nearMissProblem } from '../../server/config/option-names.ts';
+import { UsageError } from '../exit-code.ts';
+import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.ts';
+import { warn, type Terminal } from '../terminal/output.ts';
+import { takeToken, usableToken } from './token-option.ts';
+import { contextNamed, readContexts, savedToken, type Context } from './contexts.ts';
+import { parseUrls } from './node-urls.ts';
 
 interface Target {
   readonly source: 'flag' | 'variable' | 'current';
@@ -72,7 +72,7 @@ async function takeAdminLogin(command: Command, terminal: Terminal, { context, w
   if (!file || hasCredential || !has(command, 'tokenFile') || command.name() === 'init') return;
   const options = command.opts<TlsOptions & { timeoutMs: number }>();
   const urls = parseUrls(context.url, where, options.tlsCa !== undefined);
-  const { logInAsAdmin } = await import('./admin-login.js');
+  const { logInAsAdmin } = await import('./admin-login.ts');
   command.setOptionValue('token', await logInAsAdmin(urls, { ...options }, file));
 }
 
@@ -176,7 +176,7 @@ async function takeAddresses(command: Command, target: Target, needed: readonly 
   if (endpoints !== undefined) command.setOptionValue('isMapped', true);
   const missing = open.filter((name) => stored[name] === undefined);
   if (missing.length === 0) return;
-  const { findNodes } = await import('./find-ports.js');
+  const { findNodes } = await import('./find-ports.ts');
   const wanted = missing.map((name) => PORTS[name]);
   const nodes = await findNodes(urls, wanted, command.opts<TlsOptions & { timeoutMs: number }>());
   const isStatus = command.parent?.name() === 'cluster' && command.name() === 'status';

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import type { Token } from '../../client/options.js';
-import { rereader } from '../../platform/disk/user-text.js';
-import { isToken, noToken, readTokenFile } from '../../platform/secrets/token-file.js';
-import { UsageError } from '../exit-code.js';
-import { addTlsOption, connectionOption, type TlsOptions } from './fetch-node.js';
-import { warn, type Terminal } from '../terminal/output.js';
+import type { Token } from '../../client/options.ts';
+import { rereader } from '../../platform/disk/user-text.ts';
+import { isToken, noToken, readTokenFile } from '../../platform/secrets/token-file.ts';
+import { UsageError } from '../exit-code.ts';
+import { addTlsOption, connectionOption, type TlsOptions } from './fetch-node.ts';
+import { warn, type Terminal } from '../terminal/output.ts';
 
 /** What a command needs to talk to nodes with TLS and authentication. */
 export interface AccessOptions extends TlsOptions {

@@ -1,11 +1,11 @@
 // Every command reads the contexts, but few write them, so the others do not load this code.
 
 import path from 'node:path';
-import { makePrivateDirectory } from '../../platform/disk/user-files.js';
-import { UsageError } from '../exit-code.js';
-import type { Terminal } from '../terminal/output.js';
-import { contextsFile, type Contexts } from './contexts.js';
-import { replaceFile } from './replace-file.js';
+import { makePrivateDirectory } from '../../platform/disk/user-files.ts';
+import { UsageError } from '../exit-code.ts';
+import type { Terminal } from '../terminal/output.ts';
+import { contextsFile, type Contexts } from './contexts.ts';
+import { replaceFile } from './replace-file.ts';
 
 /** Replaces the file atomically. Only its owner may read it. */
 export function writeContexts(terminal: Terminal, { current, byName }: Contexts): void {

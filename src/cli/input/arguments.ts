@@ -1,4 +1,4 @@
-import { UsageError } from '../exit-code.js';
+import { UsageError } from '../exit-code.ts';
 
 /** Node.js replaces the bytes of an argument that are not UTF-8 by U+FFFD, so Cairn would store other bytes. */
 export function checkArguments(commandLine: readonly string[]): void {

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { wholeNumber } from './numbers.js';
+import { wholeNumber } from './numbers.ts';
 
 /** `withClient` passes these options to the client, so they apply to all reads of a command. */
 export interface ConsistencyFlags {

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { errorOrThrow } from '../../base/errors.js';
-import { splitFields } from '../../encoding/json/query/split-fields.js';
+import { errorOrThrow } from '../../base/errors.ts';
+import { splitFields } from '../../encoding/json/query/split-fields.ts';
 
 /** `conflicting` names the command's option that prints no values. */
 export function fieldsOption(conflicting: 'keysOnly' | 'ttl'): Option {

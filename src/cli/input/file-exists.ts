@@ -1,4 +1,4 @@
-import { NodeSyncDisk } from '../../platform/disk/node-disk.js';
+import { NodeSyncDisk } from '../../platform/disk/node-disk.ts';
 
 /** Throws a `Failure` if access is denied. The caller chooses that class, which determines the exit code. */
 export function fileExists(file: string, Failure: new (message: string) => Error): boolean {

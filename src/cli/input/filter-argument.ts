@@ -1,8 +1,8 @@
-import { jsonProblem } from '../../encoding/codec/json-scan.js';
-import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
-import { UsageError } from '../exit-code.js';
-import type { Terminal } from '../terminal/output.js';
-import { readText, sayIfTyped, sourceName, syntaxErrorText } from './input.js';
+import { jsonProblem } from '../../encoding/codec/json-scan.ts';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.ts';
+import { UsageError } from '../exit-code.ts';
+import type { Terminal } from '../terminal/output.ts';
+import { readText, sayIfTyped, sourceName, syntaxErrorText } from './input.ts';
 
 /** Frequent causes of a syntax error. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [

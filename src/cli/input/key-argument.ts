@@ -1,14 +1,14 @@
 import { Option, type Command } from 'commander';
-import { fromBase64 } from '../../encoding/codec/base64.js';
+import { fromBase64 } from '../../encoding/codec/base64.ts';
 import {
   addConnectionOptions,
   addOutputOption,
   type ConnectionOptions,
   type OutputOptions,
-} from '../connect/connection-options.js';
-import { UsageError } from '../exit-code.js';
-import type { OutputFormat } from '../terminal/output.js';
-import { ttlOrNever } from './numbers.js';
+} from '../connect/connection-options.ts';
+import { UsageError } from '../exit-code.ts';
+import type { OutputFormat } from '../terminal/output.ts';
+import { ttlOrNever } from './numbers.ts';
 
 /** The options of every command for one key. */
 export type KeyOptions = ConnectionOptions & { readonly keyBase64?: true };

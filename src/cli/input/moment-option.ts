@@ -1,9 +1,9 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { readTimestampAtTime } from '../../base/clock-steps.js';
-import { clusterClockSteps } from '../terminal/cluster-times.js';
-import { durationToMs, readTimestampAtMs, timeToMs } from '../../base/times.js';
-import { HistoryGoneError } from '../../client/index.js';
-import { say, timeOf, type Terminal } from '../terminal/output.js';
+import { readTimestampAtTime } from '../../base/clock-steps.ts';
+import { clusterClockSteps } from '../terminal/cluster-times.ts';
+import { durationToMs, readTimestampAtMs, timeToMs } from '../../base/times.ts';
+import { HistoryGoneError } from '../../client/index.ts';
+import { say, timeOf, type Terminal } from '../terminal/output.ts';
 
 const FORMS = 'a revision, a time such as 2026-11-22T19:45:17Z, or how long ago, such as 10m';
 

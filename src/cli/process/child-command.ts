@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { constants } from 'node:os';
 import { setTimeout as after } from 'node:timers/promises';
-import { newMark, ProcessTree } from '../../platform/child-processes/process-tree.js';
+import { newMark, ProcessTree } from '../../platform/child-processes/process-tree.ts';
 
 const ENDING: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']);
 const POLL_MS = 50;

@@ -1,5 +1,5 @@
-import { endSignals, endUnlessHandled } from '../../platform/process/signals.js';
-import type { Terminal } from '../terminal/output.js';
+import { endSignals, endUnlessHandled } from '../../platform/process/signals.ts';
+import type { Terminal } from '../terminal/output.ts';
 
 /**
  * One Ctrl-C arrives twice under `npm start` and `npx`: the terminal sends SIGINT to all processes

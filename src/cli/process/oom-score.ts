@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs';
-import type { Terminal } from '../terminal/output.js';
+import type { Terminal } from '../terminal/output.ts';
 
 /**
  * Makes Linux kill this command and its children first when memory runs out. A command that `docker exec` runs shares

@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import { createRequire } from 'node:module';
 import { inspect } from 'node:util';
-import { wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
-import { clusterClockSteps } from './cluster-times.js';
-import type { RawEntry } from '../../client/index.js';
-import { guard, ownSequence, type Stream } from './terminal-guard.js';
+import { wallMsAt, type ClockSteps } from '../../base/clock-steps.ts';
+import { clusterClockSteps } from './cluster-times.ts';
+import type { RawEntry } from '../../client/index.ts';
+import { guard, ownSequence, type Stream } from './terminal-guard.ts';
 
 export const OUTPUT_FORMATS = ['json', 'table', 'raw'] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
-import { beforeEndBySignal } from '../process/end-signals.js';
-import type { Terminal } from './output.js';
-import { unguarded } from './terminal-guard.js';
+import { beforeEndBySignal } from '../process/end-signals.ts';
+import type { Terminal } from './output.ts';
+import { unguarded } from './terminal-guard.ts';
 
 export interface Progress {
   update(done: number): void;

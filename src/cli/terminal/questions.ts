@@ -1,11 +1,11 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { AuthError } from '../../client/errors.js';
-import { decodeUserText } from '../../platform/disk/user-text.js';
-import { codeOfSignal } from '../process/child-command.js';
-import { EXIT_CODES, ReportedError, UsageError } from '../exit-code.js';
-import { readAll, sourceName } from '../input/input.js';
-import { say, warn, type Terminal } from './output.js';
+import { AuthError } from '../../client/errors.ts';
+import { decodeUserText } from '../../platform/disk/user-text.ts';
+import { codeOfSignal } from '../process/child-command.ts';
+import { EXIT_CODES, ReportedError, UsageError } from '../exit-code.ts';
+import { readAll, sourceName } from '../input/input.ts';
+import { say, warn, type Terminal } from './output.ts';
 
 /** Asks on the terminal. The end of the input means no. */
 export async function agrees({ stdin, stderr }: Terminal, question: string): Promise<boolean> {

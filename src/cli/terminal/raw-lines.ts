@@ -1,8 +1,8 @@
 // With `-o raw` a list has one key or value in each line. Keys and values come from other people, so
 // a line break in them must not begin a line: a script would take the rest for a further key.
 import { isUtf8 } from 'node:buffer';
-import type { RawEntry } from '../../client/index.js';
-import { keyCell, printable, textOf, warn, type Terminal } from './output.js';
+import type { RawEntry } from '../../client/index.ts';
+import { keyCell, printable, textOf, warn, type Terminal } from './output.ts';
 
 const WARNED = new WeakSet<Terminal>();
 

@@ -1,4 +1,4 @@
-import { table, write, type Terminal } from './output.js';
+import { table, write, type Terminal } from './output.ts';
 
 /** Columns are aligned for this many rows at a time, so that a long list prints as it arrives. */
 export const TABLE_ROWS = 1000;

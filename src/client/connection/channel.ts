@@ -1,6 +1,6 @@
-import { CairnError } from '../../base/errors.js';
-import { requireRelease } from '../../base/old-release.js';
-import { HotResponseReader } from '../../encoding/codec/client-hot-codec.js';
+import { CairnError } from '../../base/errors.ts';
+import { requireRelease } from '../../base/old-release.ts';
+import { HotResponseReader } from '../../encoding/codec/client-hot-codec.ts';
 import {
   CONNECTION_ID,
   DEFAULT_MAX_FRAME_BYTES,
@@ -13,13 +13,13 @@ import {
   encodeRequestFrame,
   errorFromWire,
   maxWatchFrameBytes,
-} from '../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES, FrameSplitter } from '../../encoding/codec/frame.js';
-import type { Connection, Network } from '../../ports/network.js';
-import { AuthError, invalid } from '../errors.js';
-import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
-import { StallWatch } from './stall-watch.js';
-import { WriteWindow } from './write-window.js';
+} from '../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES, FrameSplitter } from '../../encoding/codec/frame.ts';
+import type { Connection, Network } from '../../ports/network.ts';
+import { AuthError, invalid } from '../errors.ts';
+import { SilenceWatch, type SilenceOptions } from './silence-watch.ts';
+import { StallWatch } from './stall-watch.ts';
+import { WriteWindow } from './write-window.ts';
 
 /** Gets the responses to one request. */
 export interface Receiver {

@@ -1,10 +1,10 @@
 // A client uses the first endpoint that answers. If the endpoints belong to different clusters, chance would decide
 // which data a program reads and writes. So before its first call, the client also greets the other endpoints.
 
-import type { Clock } from '../../ports/clock.js';
-import type { Channel, Connecting } from './channel.js';
-import { UnavailableError } from '../errors.js';
-import type { KnownCluster } from './known-cluster.js';
+import type { Clock } from '../../ports/clock.ts';
+import type { Channel, Connecting } from './channel.ts';
+import { UnavailableError } from '../errors.ts';
+import type { KnownCluster } from './known-cluster.ts';
 
 /** The other endpoints get as long as the first has taken, and a margin. A silent endpoint delays the first call. */
 const WAIT_MS = { margin: 250, max: 1000 };

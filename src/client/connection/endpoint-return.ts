@@ -1,12 +1,12 @@
 // Users list the nearest endpoint first. A client leaves that endpoint after any failure, however short, and would then
 // stay at a distant node for good. So it tries to return to the endpoint of its first connection, until that succeeds.
 
-import { backOffMs } from '../../ports/backoff.js';
-import type { Channel } from './channel.js';
-import type { ClientPorts } from '../client-ports.js';
-import { askForMap, knowsAllLeaders, NOT_NEEDED, type MapAnswer } from './failover.js';
-import type { Endpoint } from './first-channel.js';
-import type { EndpointPool } from './pool.js';
+import { backOffMs } from '../../ports/backoff.ts';
+import type { Channel } from './channel.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import { askForMap, knowsAllLeaders, NOT_NEEDED, type MapAnswer } from './failover.ts';
+import type { Endpoint } from './first-channel.ts';
+import type { EndpointPool } from './pool.ts';
 
 /** The pause before a try is a third of the absence so far, within these bounds, less a random part. */
 const PAUSE_MS = { shortest: 5000, longest: 30_000 };

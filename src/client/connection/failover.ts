@@ -6,11 +6,11 @@
 // all leaders, and the first node does not, or the witness cannot reach the first node either. Only those calls move
 // that lose nothing by moving, so a wrong verdict costs only time.
 
-import { encodeRequestFrame, type ResponseFields } from '../../encoding/codec/client-protocol.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Channel, ServerHello } from './channel.js';
-import { isPeerOf } from './known-cluster.js';
-import type { EndpointPool, Opened } from './pool.js';
+import { encodeRequestFrame, type ResponseFields } from '../../encoding/codec/client-protocol.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Channel, ServerHello } from './channel.ts';
+import { isPeerOf } from './known-cluster.ts';
+import type { EndpointPool, Opened } from './pool.ts';
 
 export type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
 

@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Channel, Connecting } from './channel.js';
-import { AuthError, type ClientError, unavailable, clientError, outcomeOf } from '../errors.js';
-import type { KnownCluster } from './known-cluster.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Channel, Connecting } from './channel.ts';
+import { AuthError, type ClientError, unavailable, clientError, outcomeOf } from '../errors.ts';
+import type { KnownCluster } from './known-cluster.ts';
 
 export interface Endpoint {
   readonly host: string;

@@ -2,8 +2,8 @@
 // names. The endpoints come first, because they are the user's choice, and because a client behind a proxy or NAT may
 // reach no member at all. Such a client must lose little time, so a round tries only a few members.
 
-import type { Random } from '../../ports/random.js';
-import type { Endpoint } from './first-channel.js';
+import type { Random } from '../../ports/random.ts';
+import type { Endpoint } from './first-channel.ts';
 
 const MAX_MEMBERS_PER_ROUND = 3;
 

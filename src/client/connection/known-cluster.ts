@@ -2,8 +2,8 @@
 // would read and write other data. So the client remembers the cluster of its first connection, and compares each later
 // connection with it.
 
-import type { Channel, ServerHello } from './channel.js';
-import { HistoryGoneError } from '../errors.js';
+import type { Channel, ServerHello } from './channel.ts';
+import { HistoryGoneError } from '../errors.ts';
 
 export class KnownCluster {
   /** Only with `sameCluster: false` may the client switch to another cluster. */

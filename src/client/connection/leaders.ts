@@ -1,15 +1,15 @@
-import { xxHash32 } from '../../base/hash.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import { partitionOf, partitionOfRange } from '../../base/placement.js';
-import { encodeRequestFrame, type ResponseFields } from '../../encoding/codec/client-protocol.js';
-import type { Channel, ServerHello } from './channel.js';
-import type { ClientPorts } from '../client-ports.js';
-import type { MapAnswer } from './failover.js';
-import { NodeRoute, type NodeName } from './node-route.js';
-import type { Channels, EndpointPool, PoolOptions } from './pool.js';
-import { ReplicaNode } from './replica-probes.js';
-import { ReplicaSet, type ScanRoute } from './replica-set.js';
-import { UnaryCall } from '../unary-call.js';
+import { xxHash32 } from '../../base/hash.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { partitionOf, partitionOfRange } from '../../base/placement.ts';
+import { encodeRequestFrame, type ResponseFields } from '../../encoding/codec/client-protocol.ts';
+import type { Channel, ServerHello } from './channel.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import type { MapAnswer } from './failover.ts';
+import { NodeRoute, type NodeName } from './node-route.ts';
+import type { Channels, EndpointPool, PoolOptions } from './pool.ts';
+import { ReplicaNode } from './replica-probes.ts';
+import { ReplicaSet, type ScanRoute } from './replica-set.ts';
+import { UnaryCall } from '../unary-call.ts';
 
 /** The client fetches a new map with the first call after this time. */
 const MAP_AGE_MS = 2_000;

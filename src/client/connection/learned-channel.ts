@@ -2,8 +2,8 @@
 // its cluster even when it rejects a hello, so a first connection without the token asks for the cluster's id. The id is
 // no secret: this prevents accidents, and only TLS stops an attacker.
 
-import { CairnError } from '../../base/errors.js';
-import { Channel, type ChannelOptions, type Connecting } from './channel.js';
+import { CairnError } from '../../base/errors.ts';
+import { Channel, type ChannelOptions, type Connecting } from './channel.ts';
 
 /** Like `Channel.connect`. With `clusterId`, only a node of that cluster gets the token. */
 export function connectWithin(clusterId: string | undefined, options: ChannelOptions): Connecting {

@@ -1,9 +1,9 @@
-import type { Channel } from './channel.js';
-import type { ClientPorts } from '../client-ports.js';
-import { unavailable } from '../errors.js';
-import type { Endpoint } from './first-channel.js';
-import { isSameEndpoint } from './known-addresses.js';
-import { EndpointPool, type Channels, type PoolOptions } from './pool.js';
+import type { Channel } from './channel.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import { unavailable } from '../errors.ts';
+import type { Endpoint } from './first-channel.ts';
+import { isSameEndpoint } from './known-addresses.ts';
+import { EndpointPool, type Channels, type PoolOptions } from './pool.ts';
 
 /** After a refusal, calls for that node go to the given endpoints for this time. */
 const AVOID_MS = 1_000;

@@ -1,14 +1,14 @@
-import { backOffMs } from '../../ports/backoff.js';
-import type { Channel, ChannelOptions, Connecting, ServerHello } from './channel.js';
-import type { ClientPorts } from '../client-ports.js';
-import { compareEndpoints } from './compare-endpoints.js';
-import { unavailable, type ClientError } from '../errors.js';
-import { FirstChannel, type Endpoint } from './first-channel.js';
-import { KnownAddresses } from './known-addresses.js';
-import { isPeerOf, type KnownCluster } from './known-cluster.js';
-import { connectWithin } from './learned-channel.js';
-import type { Token } from '../options.js';
-import { requestToken, type TokenRequest } from './token-request.js';
+import { backOffMs } from '../../ports/backoff.ts';
+import type { Channel, ChannelOptions, Connecting, ServerHello } from './channel.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import { compareEndpoints } from './compare-endpoints.ts';
+import { unavailable, type ClientError } from '../errors.ts';
+import { FirstChannel, type Endpoint } from './first-channel.ts';
+import { KnownAddresses } from './known-addresses.ts';
+import { isPeerOf, type KnownCluster } from './known-cluster.ts';
+import { connectWithin } from './learned-channel.ts';
+import type { Token } from '../options.ts';
+import { requestToken, type TokenRequest } from './token-request.ts';
 
 /**
  * How long an endpoint is tried before the next one is tried too. The first connection waits longer, to respect the

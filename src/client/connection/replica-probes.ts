@@ -5,12 +5,12 @@
 // Each node has one probe at a time, and its pairs take turns. Probes thus grow with nodes, not with partitions.
 // Probes and diverted gets use a second connection to the node, so closing that connection repeats only gets.
 
-import { copyBytes } from '../../base/bytes.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Channel } from './channel.js';
-import { encodeGet } from '../hot-frames.js';
-import type { NodeRoute } from './node-route.js';
-import type { Channels } from './pool.js';
+import { copyBytes } from '../../base/bytes.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Channel } from './channel.ts';
+import { encodeGet } from '../hot-frames.ts';
+import type { NodeRoute } from './node-route.ts';
+import type { Channels } from './pool.ts';
 
 const PROBE_INTERVAL_MS = 50;
 /** Probes count against the user's rate limit, so a pair of nodes gets one probe for this many reads at most. */

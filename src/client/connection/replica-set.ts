@@ -5,8 +5,8 @@
 // A get prefers the leader. A *scan*, which is a range or a query, prefers the node of the client's endpoint if that
 // node is a voter, because users list the nearest endpoint first. Otherwise a scan prefers the leader too.
 
-import type { Channels } from './pool.js';
-import type { Alternative, ReplicaNode } from './replica-probes.js';
+import type { Channels } from './pool.ts';
+import type { Alternative, ReplicaNode } from './replica-probes.ts';
 
 /** With fewer calls in flight, gets cost less at the leader alone, where they share one confirmation. */
 export const BUSY_CALLS = 16;

@@ -2,7 +2,7 @@
 // from a slow node. So a node that owes a response and sends nothing for `silenceMs` gets a ping. If the node stays
 // silent for that time again, the client gives up the connection, or tests it if it knows no other node (pool.ts).
 
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Clock, Timer } from '../../ports/clock.ts';
 
 /**
  * Silence is counted in checks, so a chunk costs no timer, and a pause of this process counts as

@@ -1,8 +1,8 @@
 // A node that has lost its peers still answers pings, and may answer some calls. So the client looks at the age of its
 // calls, without a clock reading or a timer for each call: it counts the calls that were pending at an earlier check.
 
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Link } from './write-window.js';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Link } from './write-window.ts';
 
 const CHECK_MS = 200;
 /** A call that takes this long, beside the round trip, is a reason to examine its node. */

@@ -1,8 +1,8 @@
-import { isError } from '../../base/error-message.js';
-import type { Clock } from '../../ports/clock.js';
-import { unavailable, AuthError } from '../errors.js';
-import { found } from '../found.js';
-import type { Token } from '../options.js';
+import { isError } from '../../base/error-message.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { unavailable, AuthError } from '../errors.ts';
+import { found } from '../found.ts';
+import type { Token } from '../options.ts';
 
 /** The time limit of a token function is counted in checks, so a stall of this process counts as one check at most. */
 const CHECKS_PER_TIMEOUT = 10;

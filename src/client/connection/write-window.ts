@@ -2,9 +2,9 @@
 // the further writes, for seconds if the node is throttling them. So those writes wait in the client, in their order,
 // and reads, watches and the renewals of locks pass them.
 
-import { Fifo } from '../../base/fifo.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Connection } from '../../ports/network.js';
+import { Fifo } from '../../base/fifo.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Connection } from '../../ports/network.ts';
 
 /** The node's limit keeps this much room for the renewals of locks. */
 const SPARE_WRITES = 16;

@@ -1,12 +1,12 @@
-import { Semaphore } from '../../base/semaphore.js';
-import { sleep, succeedsWithin } from '../../ports/backoff.js';
-import type { Timer } from '../../ports/clock.js';
-import { randomHex } from '../../ports/random.js';
-import type { ClientPorts } from '../client-ports.js';
-import { DeadlineError, LockHeldError, UnavailableError } from '../errors.js';
-import type { TxnAnswer, TxnResult } from '../results.js';
-import { renewalSeconds, type Grant, type LockCalls, type LockRequest, type StoredHolder } from './lock-calls.js';
-import type { LockKeys } from './lock-keys.js';
+import { Semaphore } from '../../base/semaphore.ts';
+import { sleep, succeedsWithin } from '../../ports/backoff.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { randomHex } from '../../ports/random.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import { DeadlineError, LockHeldError, UnavailableError } from '../errors.ts';
+import type { TxnAnswer, TxnResult } from '../results.ts';
+import { renewalSeconds, type Grant, type LockCalls, type LockRequest, type StoredHolder } from './lock-calls.ts';
+import type { LockKeys } from './lock-keys.ts';
 
 /** Who has the lock, as far as this contender knows. */
 interface Seen extends StoredHolder {

@@ -1,5 +1,5 @@
-import type { CallOptions, TxnRequest, WatchOptions } from '../options.js';
-import type { TxnAnswer, TxnResult, WatchEvent } from '../results.js';
+import type { CallOptions, TxnRequest, WatchOptions } from '../options.ts';
+import type { TxnAnswer, TxnResult, WatchEvent } from '../results.ts';
 
 /** The client calls that locks use. */
 export interface LockCalls {

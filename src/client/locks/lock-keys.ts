@@ -1,6 +1,6 @@
-import { invalid } from '../errors.js';
-import { bytesOf } from '../fields.js';
-import { found } from '../found.js';
+import { invalid } from '../errors.ts';
+import { bytesOf } from '../fields.ts';
+import { found } from '../found.ts';
 
 /** Leaves room for the rest of a key. */
 const MAX_NAME_BYTES = 4000;

@@ -4,14 +4,14 @@
 // lost.
 
 import { hostname } from 'node:os';
-import { allowManyListeners } from '../abort-listeners.js';
-import type { ClientPorts } from '../client-ports.js';
-import type { CallOptions, LockOptions } from '../options.js';
-import type { HeldLock, Leader } from '../results.js';
-import { Contender } from './contender.js';
-import { RenewedLock } from './renewed-lock.js';
-import type { LockCalls, LockRequest, StoredHolder } from './lock-calls.js';
-import { LockKeys } from './lock-keys.js';
+import { allowManyListeners } from '../abort-listeners.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import type { CallOptions, LockOptions } from '../options.ts';
+import type { HeldLock, Leader } from '../results.ts';
+import { Contender } from './contender.ts';
+import { RenewedLock } from './renewed-lock.ts';
+import type { LockCalls, LockRequest, StoredHolder } from './lock-calls.ts';
+import { LockKeys } from './lock-keys.ts';
 
 const TTL_SECONDS = 15;
 /** How long `close` waits for the holders' work to end, and for their locks to be released. */

@@ -1,9 +1,9 @@
-import { allowManyListeners } from '../abort-listeners.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { LockLostError } from '../errors.js';
-import type { HeldLock } from '../results.js';
-import { renewalSeconds, type Grant, type LockCalls, type LockRequest } from './lock-calls.js';
-import type { LockKeys } from './lock-keys.js';
+import { allowManyListeners } from '../abort-listeners.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { LockLostError } from '../errors.ts';
+import type { HeldLock } from '../results.ts';
+import { renewalSeconds, type Grant, type LockCalls, type LockRequest } from './lock-calls.ts';
+import type { LockKeys } from './lock-keys.ts';
 
 /**
  * The share of the ttl after which a lock that can't be renewed counts as lost. Others may take it

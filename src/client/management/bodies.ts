@@ -1,11 +1,11 @@
 // The JSON bodies of the requests and responses in calls.ts. Types that the node uses too are in base/*-json.ts.
 
-import type { HistorySample, NodeAnswers } from '../../base/cluster-json.js';
-import type { Violation } from '../../base/errors.js';
-import type { FeedDefinitionJson } from '../../base/feed-json.js';
-import type { IndexJson } from '../../base/query-json.js';
-import type { Role } from '../../base/roles.js';
-import type { SseSettings } from '../../base/s3-encryption.js';
+import type { HistorySample, NodeAnswers } from '../../base/cluster-json.ts';
+import type { Violation } from '../../base/errors.ts';
+import type { FeedDefinitionJson } from '../../base/feed-json.ts';
+import type { IndexJson } from '../../base/query-json.ts';
+import type { Role } from '../../base/roles.ts';
+import type { SseSettings } from '../../base/s3-encryption.ts';
 
 export interface List<Item> {
   readonly items: readonly Item[];

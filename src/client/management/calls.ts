@@ -4,19 +4,19 @@
 // uses a token and its own TLS settings (cli/connect/call-http.ts). The console uses a cookie (console/api/request.ts),
 // and also shows each request as code. This folder runs in browsers, so it must not use Node.js.
 
-import type { ClockSteps } from '../../base/clock-steps.js';
-import type { ClusterStatus, MemberEntry, NodeAnswers, NodeStatuses } from '../../base/cluster-json.js';
-import type { ClusterSlowRequests, DiskUsageJson, LoadJson, SizesJson } from '../../base/diagnosis-json.js';
-import type { EtcdLeaseKeysJson, EtcdLeasePageJson, EtcdStatusJson } from '../../base/etcd-json.js';
-import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
-import type { IntegrityJson } from '../../base/integrity-json.js';
-import type { MirrorStatusJson } from '../../base/mirror-json.js';
-import type { PluginsJson } from '../../base/plugin-json.js';
-import type { PromotionJson } from '../../base/promotion-json.js';
-import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
-import type { Role } from '../../base/roles.js';
-import type { SplitProgress } from '../../base/split-json.js';
-import type * as json from './bodies.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import type { ClusterStatus, MemberEntry, NodeAnswers, NodeStatuses } from '../../base/cluster-json.ts';
+import type { ClusterSlowRequests, DiskUsageJson, LoadJson, SizesJson } from '../../base/diagnosis-json.ts';
+import type { EtcdLeaseKeysJson, EtcdLeasePageJson, EtcdStatusJson } from '../../base/etcd-json.ts';
+import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.ts';
+import type { IntegrityJson } from '../../base/integrity-json.ts';
+import type { MirrorStatusJson } from '../../base/mirror-json.ts';
+import type { PluginsJson } from '../../base/plugin-json.ts';
+import type { PromotionJson } from '../../base/promotion-json.ts';
+import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.ts';
+import type { Role } from '../../base/roles.ts';
+import type { SplitProgress } from '../../base/split-json.ts';
+import type * as json from './bodies.ts';
 
 /** A request whose response has a body of the type `Json`. */
 export interface Call<Json = unknown> {

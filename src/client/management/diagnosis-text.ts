@@ -1,6 +1,6 @@
 // The words in which the command and the console show the load, slow requests and sizes. Callers escape the results.
 
-import type { DiskPart, LoadEntry, LoadList, SizesJson, SlowRequestJson, KeySizes } from '../../base/diagnosis-json.js';
+import type { DiskPart, LoadEntry, LoadList, SizesJson, SlowRequestJson, KeySizes } from '../../base/diagnosis-json.ts';
 
 export const HIDDEN = '(hidden)';
 export const HIDDEN_NOTE = 'A key or prefix is hidden unless you may read it. Administrators see all names.';

@@ -1,4 +1,4 @@
-import type { FeedListJson } from '../../base/feed-json.js';
+import type { FeedListJson } from '../../base/feed-json.ts';
 
 /** Names the feeds that pause when authentication is turned on. Returns null if there are none. */
 export function pausingFeedsWarning({ items }: FeedListJson): string | null {

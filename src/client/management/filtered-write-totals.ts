@@ -1,6 +1,6 @@
 // Adds up the steps of a patch or a delete by a filter, for the client and the console.
 
-import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
+import type { FilteredWriteResult } from '../../base/filtered-write-json.ts';
 
 const MAX_KEPT_FAILURES = 10;
 

@@ -1,11 +1,11 @@
 // Describes the problems of nodes, in the same words for the `cairn` command and the console.
 
-import type { NodeEntry } from '../../base/cluster-json.js';
-import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-json.js';
-import type { Slowness } from '../../base/slowness.js';
-import type { SplitSpace } from '../../base/split-json.js';
-import { durationText } from './duration-text.js';
-import { sizeText } from './size-text.js';
+import type { NodeEntry } from '../../base/cluster-json.ts';
+import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-json.ts';
+import type { Slowness } from '../../base/slowness.ts';
+import type { SplitSpace } from '../../base/split-json.ts';
+import { durationText } from './duration-text.ts';
+import { sizeText } from './size-text.ts';
 
 export interface NodeProblem {
   readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock' | 'low space' | 'token expires';

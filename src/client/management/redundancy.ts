@@ -1,7 +1,7 @@
 // Describes how many copies the data has, in the same words for the `cairn` command and the console.
 
-import type { MemberEntry, Redundancy } from '../../base/cluster-json.js';
-import type { NodeProblem } from './node-problems.js';
+import type { MemberEntry, Redundancy } from '../../base/cluster-json.ts';
+import type { NodeProblem } from './node-problems.ts';
 
 /** Null if no copy is missing, or if the nodes run a release that does not report their redundancy. */
 export function redundancyProblem(redundancy: Redundancy | undefined): Omit<NodeProblem, 'kind'> | null {

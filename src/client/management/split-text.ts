@@ -1,6 +1,6 @@
 // Describes splits and numbers of partitions, in the same words for the `cairn` command and the console.
 
-import type { NodeSplitProgress, SplitJson, SplitStage } from '../../base/split-json.js';
+import type { NodeSplitProgress, SplitJson, SplitStage } from '../../base/split-json.ts';
 
 const STAGES: Readonly<Record<SplitStage, string>> = {
   waiting: 'is waiting',

@@ -1,16 +1,16 @@
 // A node applies the patches, updates and increments of a transaction at its commit. If the transaction's function reads such a
 // key before that, the client applies them itself, with the code that nodes use.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { incrementedValue } from '../../encoding/json/increment.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import { MergePatch } from '../../encoding/json/merge-patch.js';
-import { parsePatch } from '../../encoding/json/parse-patch.js';
-import { Update } from '../../encoding/json/update/update.js';
-import { clientError } from '../errors.js';
-import { JSON_TYPE, wireType } from '../fields.js';
-import type { RawEntry } from '../results.js';
-import type { TransactionUpdateOptions } from './transaction.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { incrementedValue } from '../../encoding/json/increment.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import { MergePatch } from '../../encoding/json/merge-patch.ts';
+import { parsePatch } from '../../encoding/json/parse-patch.ts';
+import { Update } from '../../encoding/json/update/update.ts';
+import { clientError } from '../errors.ts';
+import { JSON_TYPE, wireType } from '../fields.ts';
+import type { RawEntry } from '../results.ts';
+import type { TransactionUpdateOptions } from './transaction.ts';
 
 type BufferedPatch = TransactionUpdateOptions & { readonly changes: Uint8Array } & (
     | { readonly patch: Uint8Array }

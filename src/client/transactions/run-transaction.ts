@@ -3,15 +3,15 @@
 // them with a compare-and-swap on each key and each range that it has read. After a conflict the
 // function runs again.
 
-import { keyInQuotes, rangeText } from '../../base/key-text.js';
-import type { Timer } from '../../ports/clock.js';
-import type { ClientPorts } from '../client-ports.js';
-import { ConflictError, DeadlineError } from '../errors.js';
-import type { CallOptions } from '../options.js';
-import { stepOptions } from '../step-options.js';
-import { TransactionAttempt, type AttemptPlan, type Conflict, type TransactionCalls } from './transaction-attempt.js';
-import { TransactionTurn, type TransactionQueues } from './transaction-turn.js';
-import type { Transaction } from './transaction.js';
+import { keyInQuotes, rangeText } from '../../base/key-text.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { ClientPorts } from '../client-ports.ts';
+import { ConflictError, DeadlineError } from '../errors.ts';
+import type { CallOptions } from '../options.ts';
+import { stepOptions } from '../step-options.ts';
+import { TransactionAttempt, type AttemptPlan, type Conflict, type TransactionCalls } from './transaction-attempt.ts';
+import { TransactionTurn, type TransactionQueues } from './transaction-turn.ts';
+import type { Transaction } from './transaction.ts';
 
 export interface TransactionLimits {
   /** The limit for all attempts together. */

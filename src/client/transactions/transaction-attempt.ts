@@ -1,16 +1,16 @@
-import { copyBytes } from '../../base/bytes.js';
-import { nameKey } from '../../base/chosen-names.js';
-import type { WantedKeys } from '../../base/key-latches.js';
-import { contains, disjoint, type KeyRange } from '../../base/key-ranges.js';
-import { rangeText } from '../../base/key-text.js';
-import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.js';
-import { storedType } from '../../encoding/codec/stored-type.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import { updatedEntry, withTtl, type BufferedUpdate } from './buffered-updates.js';
-import { CALL_OPTIONS, checkedCopy, checkMembers } from '../check-options.js';
-import { counterPointer } from '../counters.js';
-import { ClientError, clientError, ConflictError, HistoryGoneError, InvalidRequestError } from '../errors.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { nameKey } from '../../base/chosen-names.ts';
+import type { WantedKeys } from '../../base/key-latches.ts';
+import { contains, disjoint, type KeyRange } from '../../base/key-ranges.ts';
+import { rangeText } from '../../base/key-text.ts';
+import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.ts';
+import { storedType } from '../../encoding/codec/stored-type.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { updatedEntry, withTtl, type BufferedUpdate } from './buffered-updates.ts';
+import { CALL_OPTIONS, checkedCopy, checkMembers } from '../check-options.ts';
+import { counterPointer } from '../counters.ts';
+import { ClientError, clientError, ConflictError, HistoryGoneError, InvalidRequestError } from '../errors.ts';
 import {
   BYTES_TYPE,
   JSON_TYPE,
@@ -23,12 +23,12 @@ import {
   epochMsOf,
   patchFields,
   updateFields,
-} from '../fields.js';
-import { jsonBytes } from '../json-value.js';
-import type { FieldsOptions, BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from '../options.js';
-import type { Entry, RangeItem, RawEntry, RawRangeItem } from '../results.js';
-import { TransactionRange, type OwnWrite } from './transaction-range.js';
-import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.js';
+} from '../fields.ts';
+import { jsonBytes } from '../json-value.ts';
+import type { FieldsOptions, BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from '../options.ts';
+import type { Entry, RangeItem, RawEntry, RawRangeItem } from '../results.ts';
+import { TransactionRange, type OwnWrite } from './transaction-range.ts';
+import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.ts';
 import type {
   Transaction,
   TransactionIncrementOptions,
@@ -37,7 +37,7 @@ import type {
   TransactionPutRawOptions,
   TransactionRangeOptions,
   TransactionUpdateOptions,
-} from './transaction.js';
+} from './transaction.ts';
 
 /** The client calls that a transaction uses. */
 export interface TransactionCalls {

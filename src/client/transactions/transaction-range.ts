@@ -1,9 +1,9 @@
 // A range within a transaction shows the transaction's own writes, and the commit depends only on the part of the range
 // that the function has seen. A function that takes the first free seat must not conflict with a booking of the last seat.
 
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
-import type { RawEntry, RawRangeItem } from '../results.js';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import { immediateSuccessor, type KeyRange } from '../../base/key-ranges.ts';
+import type { RawEntry, RawRangeItem } from '../results.ts';
 
 /** What a transaction has written to one key. */
 export interface OwnWrite {

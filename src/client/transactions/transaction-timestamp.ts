@@ -3,8 +3,8 @@
 // the same hash tag can use that timestamp. Any other read chooses a timestamp of all partitions, at which the
 // transaction then verifies its earlier reads.
 
-import type { KeyRange } from '../../base/key-ranges.js';
-import { HASH_SPACE, partitionOfRange, placementHash } from '../../base/placement.js';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { HASH_SPACE, partitionOfRange, placementHash } from '../../base/placement.ts';
 
 /** The hash of the hash tag that all keys of a read have, or `NO_TAG`. */
 export type Tag = number;

@@ -1,6 +1,6 @@
-import { KeyLatches, type LatchRequest } from '../../base/key-latches.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Conflict, TransactionAttempt } from './transaction-attempt.js';
+import { KeyLatches, type LatchRequest } from '../../base/key-latches.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Conflict, TransactionAttempt } from './transaction-attempt.ts';
 
 /** A turn lasts for the duration of this many attempts, within the bounds below. */
 const ATTEMPTS_OF_TURN = 4;

@@ -6,10 +6,10 @@ import type {
   PutRawOptions,
   RangeOptions,
   UpdateOptions,
-} from '../options.js';
-import type { Entry, RangeItem, RawEntry } from '../results.js';
-import type { UpdateOf } from '../typed-update.js';
-import type { Patch } from '../update-types.js';
+} from '../options.ts';
+import type { Entry, RangeItem, RawEntry } from '../results.ts';
+import type { UpdateOf } from '../typed-update.ts';
+import type { Patch } from '../update-types.ts';
 
 /**
  * The argument of the function passed to `cairn.transaction`. All reads show one snapshot, together with the

@@ -3,14 +3,14 @@ import {
   wire,
   type RequestFields,
   type ResponseFields,
-} from '../../encoding/codec/client-protocol.js';
-import { appendedKey } from '../../base/appended-key.js';
-import { withinPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { longListProblem } from '../../base/txn-lengths.js';
-import type { Calls } from '../calls.js';
-import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.js';
-import type { Channels } from '../connection/pool.js';
-import { ClientError, clientError } from '../errors.js';
+} from '../../encoding/codec/client-protocol.ts';
+import { appendedKey } from '../../base/appended-key.ts';
+import { withinPrefix, type KeyRange } from '../../base/key-ranges.ts';
+import { longListProblem } from '../../base/txn-lengths.ts';
+import type { Calls } from '../calls.ts';
+import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.ts';
+import type { Channels } from '../connection/pool.ts';
+import { ClientError, clientError } from '../errors.ts';
 import {
   batchFields,
   binaryOf,
@@ -23,11 +23,11 @@ import {
   updateFields,
   rawEntry,
   wanted,
-} from '../fields.js';
-import { filterText } from '../filter-text.js';
-import { found } from '../found.js';
-import { jsonBytes, parseJson } from '../json-value.js';
-import { checkKnowsUpdates } from '../node-version.js';
+} from '../fields.ts';
+import { filterText } from '../filter-text.ts';
+import { found } from '../found.ts';
+import { jsonBytes, parseJson } from '../json-value.ts';
+import { checkKnowsUpdates } from '../node-version.ts';
 import {
   type CallOptions,
   type CompareOperator,
@@ -35,11 +35,11 @@ import {
   type TxnOperation,
   type TxnRangeCompare,
   type TxnRequest,
-} from '../options.js';
-import type { KeyVersion } from '../pending-writes.js';
-import type { RawTxnResult, TxnAnswer, TxnResult } from '../results.js';
-import type { UnaryRequest } from '../unary-call.js';
-import type { OrderedWrite } from '../write-order.js';
+} from '../options.ts';
+import type { KeyVersion } from '../pending-writes.ts';
+import type { RawTxnResult, TxnAnswer, TxnResult } from '../results.ts';
+import type { UnaryRequest } from '../unary-call.ts';
+import type { OrderedWrite } from '../write-order.ts';
 
 export type TxnFields = NonNullable<RequestFields['txn']>;
 type CompareFields = NonNullable<TxnFields['compare']>[number];

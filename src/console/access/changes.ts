@@ -1,9 +1,9 @@
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import type { AccessChange, AccessEntries } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { showToast } from '../parts/toasts.js';
-import { usePolledCall, type Polled } from '../state/poll.js';
+import type { AccessChange, AccessEntries } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { showToast } from '../parts/toasts.tsx';
+import { usePolledCall, type Polled } from '../state/poll.ts';
 
 const EVERY_MS = 10_000;
 

@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import * as calls from '../../client/management/calls.js';
-import { sendIfUnchanged } from '../api/conditional-change.js';
-import { ApiError, isLoginNeeded } from '../api/request.js';
-import { passwordSnippets } from '../code/admin-snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { Field } from '../parts/fields.js';
-import { logIn } from '../state/session.js';
-import { sayChanged } from './changes.js';
+import * as calls from '../../client/management/calls.ts';
+import { sendIfUnchanged } from '../api/conditional-change.ts';
+import { ApiError, isLoginNeeded } from '../api/request.ts';
+import { passwordSnippets } from '../code/admin-snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Field } from '../parts/fields.tsx';
+import { logIn } from '../state/session.ts';
+import { sayChanged } from './changes.ts';
 
 interface PasswordDialogProps {
   readonly name: string;

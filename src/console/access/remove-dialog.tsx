@@ -1,11 +1,11 @@
 import type { ComponentChildren, JSX } from 'preact';
-import type { AccessKind } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { sendIfUnchanged } from '../api/conditional-change.js';
-import { send } from '../api/request.js';
-import { removeSnippets } from '../code/admin-snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { sayChanged } from './changes.js';
+import type { AccessKind } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { sendIfUnchanged } from '../api/conditional-change.ts';
+import { send } from '../api/request.ts';
+import { removeSnippets } from '../code/admin-snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { sayChanged } from './changes.ts';
 
 interface RemoveDialogProps {
   readonly kind: AccessKind;

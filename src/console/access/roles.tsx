@@ -1,19 +1,19 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterRight, KeyRight, Role, Rule } from '../../base/roles.js';
-import * as calls from '../../client/management/calls.js';
-import { sendIfUnchanged } from '../api/conditional-change.js';
-import { listSnippets, roleSnippets } from '../code/admin-snippets.js';
-import { Button } from '../parts/button.js';
-import { Confirm } from '../parts/confirm.js';
-import { Entry, EntryList } from '../parts/entry-list.js';
-import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
-import { Empty } from '../parts/states.js';
-import { count, visible } from '../parts/text.js';
-import { addressOf, changeIfStillAt, route } from '../state/address.js';
-import { useAccessBlocked } from '../state/session.js';
-import { sayChanged, useEntries, type Tagged } from './changes.js';
-import { RemoveDialog } from './remove-dialog.js';
+import type { ClusterRight, KeyRight, Role, Rule } from '../../base/roles.ts';
+import * as calls from '../../client/management/calls.ts';
+import { sendIfUnchanged } from '../api/conditional-change.ts';
+import { listSnippets, roleSnippets } from '../code/admin-snippets.ts';
+import { Button } from '../parts/button.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { Entry, EntryList } from '../parts/entry-list.tsx';
+import { Checkbox, Field, Select, toggled } from '../parts/fields.tsx';
+import { Empty } from '../parts/states.tsx';
+import { count, visible } from '../parts/text.ts';
+import { addressOf, changeIfStillAt, route } from '../state/address.ts';
+import { useAccessBlocked } from '../state/session.ts';
+import { sayChanged, useEntries, type Tagged } from './changes.ts';
+import { RemoveDialog } from './remove-dialog.tsx';
 
 /** All keys are a choice of their own, so that a field that was left empty does not allow them. */
 const SCOPES = { prefix: 'Prefix', key: 'Key', all: 'All keys' };

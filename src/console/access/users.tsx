@@ -1,23 +1,23 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { RightQuestion, User } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { sendIfUnchanged } from '../api/conditional-change.js';
-import { send } from '../api/request.js';
-import { listSnippets, questionSnippets, userSnippets } from '../code/admin-snippets.js';
-import { SameAsCode } from '../code/code-block.js';
-import { Button } from '../parts/button.js';
-import { Confirm } from '../parts/confirm.js';
-import { Dialog } from '../parts/dialog.js';
-import { Entry, EntryList } from '../parts/entry-list.js';
-import { Checkbox, Field, Select, toggled } from '../parts/fields.js';
-import { describedError, Empty, Failure, Loading } from '../parts/states.js';
-import { addressOf, changeIfStillAt, route } from '../state/address.js';
-import { useAccessBlocked } from '../state/session.js';
-import { sayChanged, useEntries, type Tagged } from './changes.js';
-import { PasswordDialog } from './password-dialog.js';
-import { RemoveDialog } from './remove-dialog.js';
-import { roleText } from './roles.js';
+import type { RightQuestion, User } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { sendIfUnchanged } from '../api/conditional-change.ts';
+import { send } from '../api/request.ts';
+import { listSnippets, questionSnippets, userSnippets } from '../code/admin-snippets.ts';
+import { SameAsCode } from '../code/code-block.tsx';
+import { Button } from '../parts/button.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { Dialog } from '../parts/dialog.tsx';
+import { Entry, EntryList } from '../parts/entry-list.tsx';
+import { Checkbox, Field, Select, toggled } from '../parts/fields.tsx';
+import { describedError, Empty, Failure, Loading } from '../parts/states.tsx';
+import { addressOf, changeIfStillAt, route } from '../state/address.ts';
+import { useAccessBlocked } from '../state/session.ts';
+import { sayChanged, useEntries, type Tagged } from './changes.ts';
+import { PasswordDialog } from './password-dialog.tsx';
+import { RemoveDialog } from './remove-dialog.tsx';
+import { roleText } from './roles.tsx';
 
 const RIGHTS = {
   read: 'read',

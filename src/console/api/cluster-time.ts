@@ -1,5 +1,5 @@
 import { signal, untracked } from '@preact/signals';
-import type { ClockSteps } from '../../base/clock-steps.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
 
 /** A revision counts 4,096ths of a millisecond since this time. */
 const EPOCH_MS = Date.UTC(2025, 0, 1);

@@ -1,5 +1,5 @@
-import type { Call } from '../../client/management/calls.js';
-import { ApiError, send } from './request.js';
+import type { Call } from '../../client/management/calls.ts';
+import { ApiError, send } from './request.ts';
 
 /** Changes a user, a role or a schema only if it still has this ETag. Without an ETag, it must not exist. */
 export async function sendIfUnchanged<Json>(call: Call<Json>, etag: string | undefined): Promise<Json> {

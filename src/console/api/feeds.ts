@@ -1,8 +1,8 @@
-import type { FeedJson, FeedListJson, StoredFeedJson } from '../../base/feed-json.js';
-import type { FeedDefinition, WithFilterText } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { compact, elements, members } from '../json/text.js';
-import { request } from './request.js';
+import type { FeedJson, FeedListJson, StoredFeedJson } from '../../base/feed-json.ts';
+import type { FeedDefinition, WithFilterText } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { compact, elements, members } from '../json/text.ts';
+import { request } from './request.ts';
 
 export type Feed = WithFilterText<FeedJson>;
 export type FeedList = Omit<FeedListJson, 'items'> & { readonly items: readonly Feed[] };

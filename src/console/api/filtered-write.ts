@@ -1,6 +1,6 @@
-import type { FilteredWriteResult, FilteredWriteStepJson } from '../../base/filtered-write-json.js';
-import { ZERO_TOTALS, withInterruptedStep, withStep } from '../../client/management/filtered-write-totals.js';
-import { ApiError, requestJson, type RequestOptions } from './request.js';
+import type { FilteredWriteResult, FilteredWriteStepJson } from '../../base/filtered-write-json.ts';
+import { ZERO_TOTALS, withInterruptedStep, withStep } from '../../client/management/filtered-write-totals.ts';
+import { ApiError, requestJson, type RequestOptions } from './request.ts';
 
 const RETRY_MS = 1000;
 /** A step may have changed keys if it ends with one of these statuses. 0 means that there was no response. */

@@ -1,11 +1,11 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
-import { query } from '../../client/management/calls.js';
-import { elements, exactText, members } from '../json/text.js';
-import { noteClockSteps, noteClusterTime } from './cluster-time.js';
-import { isUnwritableType } from './json-body.js';
-import { consistency } from './mirror.js';
-import { ApiError, request, requestJson, type RequestOptions } from './request.js';
-import { writeOnce, type Retries } from './write-once.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import { query } from '../../client/management/calls.ts';
+import { elements, exactText, members } from '../json/text.ts';
+import { noteClockSteps, noteClusterTime } from './cluster-time.ts';
+import { isUnwritableType } from './json-body.ts';
+import { consistency } from './mirror.ts';
+import { ApiError, request, requestJson, type RequestOptions } from './request.ts';
+import { writeOnce, type Retries } from './write-once.ts';
 
 /** A value as the node stores it. */
 export interface Stored {

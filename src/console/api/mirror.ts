@@ -1,8 +1,8 @@
 import { computed, signal } from '@preact/signals';
-import type { MirrorStatusJson } from '../../base/mirror-json.js';
-import * as calls from '../../client/management/calls.js';
-import { poller } from '../state/poll.js';
-import { send } from './request.js';
+import type { MirrorStatusJson } from '../../base/mirror-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { poller } from '../state/poll.ts';
+import { send } from './request.ts';
 
 const EVERY_MS = 2_000;
 /** A source becomes a mirror only by a promotion elsewhere. */

@@ -1,7 +1,7 @@
-import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
-import { elements, members } from '../json/text.js';
-import { readQuery } from './keys.js';
-import { ApiError, request } from './request.js';
+import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.ts';
+import { elements, members } from '../json/text.ts';
+import { readQuery } from './keys.ts';
+import { ApiError, request } from './request.ts';
 
 export const QUERY_PATHS = { find: '/api/v1/query', aggregate: '/api/v1/aggregate' } as const;
 

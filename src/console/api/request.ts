@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
-import type { Call } from '../../client/management/calls.js';
-import { settings } from '../state/settings.js';
+import type { Call } from '../../client/management/calls.ts';
+import { settings } from '../state/settings.ts';
 
 type Method = Call['method'] | 'PATCH';
 

@@ -1,8 +1,8 @@
-import type { Violation } from '../../base/errors.js';
-import type { SchemaEntry } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { elements, members } from '../json/text.js';
-import { ApiError, request } from './request.js';
+import type { Violation } from '../../base/errors.ts';
+import type { SchemaEntry } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { elements, members } from '../json/text.ts';
+import { ApiError, request } from './request.ts';
 
 export interface PrefixSchema extends Omit<SchemaEntry, 'schema'> {
   /** JSON with every digit. */

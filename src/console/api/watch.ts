@@ -1,6 +1,6 @@
-import { query } from '../../client/management/calls.js';
-import { listedKey, type ListedKey, type WatchTarget } from './keys.js';
-import { ApiError, request } from './request.js';
+import { query } from '../../client/management/calls.ts';
+import { listedKey, type ListedKey, type WatchTarget } from './keys.ts';
+import { ApiError, request } from './request.ts';
 
 export interface Change {
   readonly kind: 'put' | 'delete' | 'expire';

@@ -1,6 +1,6 @@
 // A write whose response is lost may have taken effect. Repeating it with the same idempotency key finds that out: the
 // node executes the write once, and gives each attempt the same response.
-import { ApiError, untilSilent } from './request.js';
+import { ApiError, untilSilent } from './request.ts';
 
 export interface Retries {
   readonly maxAttempts: number;

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Backup } from '../../client/management/bodies.js';
-import { backupFilesCommand } from '../code/admin-snippets.js';
-import { Code } from '../code/code-block.js';
-import { Card } from '../parts/card.js';
-import { Checkbox, Field, Select } from '../parts/fields.js';
-import { clockTime } from '../parts/text.js';
+import type { Backup } from '../../client/management/bodies.ts';
+import { backupFilesCommand } from '../code/admin-snippets.ts';
+import { Code } from '../code/code-block.tsx';
+import { Card } from '../parts/card.tsx';
+import { Checkbox, Field, Select } from '../parts/fields.tsx';
+import { clockTime } from '../parts/text.ts';
 
 const SCOPES = {
   new: 'Everything, into a new cluster',

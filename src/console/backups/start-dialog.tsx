@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Backup, BackupPlan } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { startBackupSnippets } from '../code/admin-snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { Field, Select } from '../parts/fields.js';
-import { S3Fields } from '../parts/s3-fields.js';
-import { showToast } from '../parts/toasts.js';
+import type { Backup, BackupPlan } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { startBackupSnippets } from '../code/admin-snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Field, Select } from '../parts/fields.tsx';
+import { S3Fields } from '../parts/s3-fields.tsx';
+import { showToast } from '../parts/toasts.tsx';
 
 interface StartDialogProps {
   /** The backup that runs, if any. It supplies the settings that the form leaves empty. */

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Code } from '../code/code-block.js';
-import { Dialog } from '../parts/dialog.js';
-import { Field } from '../parts/fields.js';
-import type { ClusterState } from './health.js';
-import { joining } from './join-command.js';
+import { Code } from '../code/code-block.tsx';
+import { Dialog } from '../parts/dialog.tsx';
+import { Field } from '../parts/fields.tsx';
+import type { ClusterState } from './health.ts';
+import { joining } from './join-command.ts';
 
 /** The command to start one more node, with what is known filled in. */
 export function AddNodeDialog({

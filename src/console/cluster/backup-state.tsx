@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import type { Backup } from '../../client/management/bodies.js';
-import { ago, clockTime, count } from '../parts/text.js';
-import { backupPoller } from './current-cluster.js';
+import type { Backup } from '../../client/management/bodies.ts';
+import { ago, clockTime, count } from '../parts/text.ts';
+import { backupPoller } from './current-cluster.ts';
 
 /** Renders nothing if the user may not see the backup. */
 export function BackupState(): JSX.Element | null {

@@ -1,4 +1,4 @@
-import type { Sample } from '../../client/management/bodies.js';
+import type { Sample } from '../../client/management/bodies.ts';
 
 const STEP_MS = 10_000;
 const MAX_POINTS = 360;

@@ -1,13 +1,13 @@
 import { computed } from '@preact/signals';
-import * as calls from '../../client/management/calls.js';
-import { noteClockSteps, noteClusterTime } from '../api/cluster-time.js';
-import { currentMirror } from '../api/mirror.js';
-import { isMissingRight, send } from '../api/request.js';
-import { route, type View } from '../state/address.js';
-import { poller } from '../state/poll.js';
-import { hasRight, type Right } from '../state/session.js';
-import { clusterState, healthOf, type ClusterState, type Health } from './health.js';
-import { healthAfter, stateAfter } from './failed-poll.js';
+import * as calls from '../../client/management/calls.ts';
+import { noteClockSteps, noteClusterTime } from '../api/cluster-time.ts';
+import { currentMirror } from '../api/mirror.ts';
+import { isMissingRight, send } from '../api/request.ts';
+import { route, type View } from '../state/address.ts';
+import { poller } from '../state/poll.ts';
+import { hasRight, type Right } from '../state/session.ts';
+import { clusterState, healthOf, type ClusterState, type Health } from './health.ts';
+import { healthAfter, stateAfter } from './failed-poll.ts';
 
 const EVERY_MS = 1_500;
 /** Other views show only the health summary, and poll less often. */

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
-import type { EncryptionProgress } from '../../base/cluster-json.js';
-import { Card } from '../parts/card.js';
-import { Table } from '../parts/table.js';
-import { bytes } from '../parts/text.js';
-import type { NodeState } from './health.js';
-import { NodeName } from './node-name.js';
+import type { EncryptionProgress } from '../../base/cluster-json.ts';
+import { Card } from '../parts/card.tsx';
+import { Table } from '../parts/table.tsx';
+import { bytes } from '../parts/text.ts';
+import type { NodeState } from './health.ts';
+import { NodeName } from './node-name.tsx';
 
 const COLUMNS = {
   Node: 'text',

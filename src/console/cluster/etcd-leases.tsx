@@ -1,15 +1,15 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { EtcdLeaseJson, EtcdLeaseKeysJson } from '../../base/etcd-json.js';
-import * as calls from '../../client/management/calls.js';
-import { ApiError, send } from '../api/request.js';
-import { Button } from '../parts/button.js';
-import { Notice } from '../parts/dialog.js';
-import { Pending } from '../parts/states.js';
-import { Table } from '../parts/table.js';
-import { count, duration, visible } from '../parts/text.js';
-import { addressOf } from '../state/address.js';
-import { useLoaded, usePolledCall } from '../state/poll.js';
+import type { EtcdLeaseJson, EtcdLeaseKeysJson } from '../../base/etcd-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { ApiError, send } from '../api/request.ts';
+import { Button } from '../parts/button.tsx';
+import { Notice } from '../parts/dialog.tsx';
+import { Pending } from '../parts/states.tsx';
+import { Table } from '../parts/table.tsx';
+import { count, duration, visible } from '../parts/text.ts';
+import { addressOf } from '../state/address.ts';
+import { useLoaded, usePolledCall } from '../state/poll.ts';
 
 const EVERY_MS = 5_000;
 const COLUMNS = { Lease: 'text', 'Granted ttl': 'number', 'Remaining ttl': 'number', Keys: 'number' } as const;

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
-import * as calls from '../../client/management/calls.js';
-import { Card } from '../parts/card.js';
-import { addressOf } from '../state/address.js';
-import { usePolledCall } from '../state/poll.js';
-import { useMissingRight } from '../state/session.js';
-import { EtcdLeaseList } from './etcd-leases.js';
+import * as calls from '../../client/management/calls.ts';
+import { Card } from '../parts/card.tsx';
+import { addressOf } from '../state/address.ts';
+import { usePolledCall } from '../state/poll.ts';
+import { useMissingRight } from '../state/session.ts';
+import { EtcdLeaseList } from './etcd-leases.tsx';
 
 const EVERY_MS = 5_000;
 const PREFIX = '{etcd}';

@@ -1,8 +1,8 @@
 // What the console says about the cluster while its own node reports no status. A node that refuses the request is
 // running, and with users it refuses all requests once it has lacked a majority for `--auth-max-age`.
-import { ApiError } from '../api/request.js';
-import { describedError } from '../parts/states.js';
-import { healthOf, type ClusterState, type Health, type NodeState } from './health.js';
+import { ApiError } from '../api/request.ts';
+import { describedError } from '../parts/states.tsx';
+import { healthOf, type ClusterState, type Health, type NodeState } from './health.ts';
 
 export function healthAfter(error: unknown, last: ClusterState | null): Health {
   const asked = last?.asked ?? location.host;

@@ -6,14 +6,14 @@ import type {
   NodeStatuses,
   Redundancy,
   ZoneStatus,
-} from '../../base/cluster-json.js';
-import type { EncryptionStatus } from '../../base/encryption-status.js';
-import type { IntegrityJson } from '../../base/integrity-json.js';
-import type { PlannedSplitJson, SplitJson } from '../../base/split-json.js';
-import { problemsOf, type NodeProblem } from '../../client/management/node-problems.js';
-import { redundancyProblem } from '../../client/management/redundancy.js';
-import { partitionsHave } from '../../client/management/split-text.js';
-import { capitalized, count } from '../parts/text.js';
+} from '../../base/cluster-json.ts';
+import type { EncryptionStatus } from '../../base/encryption-status.ts';
+import type { IntegrityJson } from '../../base/integrity-json.ts';
+import type { PlannedSplitJson, SplitJson } from '../../base/split-json.ts';
+import { problemsOf, type NodeProblem } from '../../client/management/node-problems.ts';
+import { redundancyProblem } from '../../client/management/redundancy.ts';
+import { partitionsHave } from '../../client/management/split-text.ts';
+import { capitalized, count } from '../parts/text.ts';
 
 /** The health sentence is a heading, so it counts the nodes if their names are longer than this. */
 const MAX_NAMES_LENGTH = 40;

@@ -1,18 +1,18 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { managementSnippets } from '../code/admin-snippets.js';
-import { Button } from '../parts/button.js';
-import { Card } from '../parts/card.js';
-import { Confirm } from '../parts/confirm.js';
-import { Table } from '../parts/table.js';
-import { ago, count } from '../parts/text.js';
-import { useBlocked } from '../state/session.js';
-import { useNow } from '../state/use-now.js';
-import { readClusterAgain } from './current-cluster.js';
-import { quotingCommands, type NodeState } from './health.js';
-import { NodeName } from './node-name.js';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { managementSnippets } from '../code/admin-snippets.ts';
+import { Button } from '../parts/button.tsx';
+import { Card } from '../parts/card.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { Table } from '../parts/table.tsx';
+import { ago, count } from '../parts/text.ts';
+import { useBlocked } from '../state/session.ts';
+import { useNow } from '../state/use-now.ts';
+import { readClusterAgain } from './current-cluster.ts';
+import { quotingCommands, type NodeState } from './health.ts';
+import { NodeName } from './node-name.tsx';
 
 const COLUMNS = {
   Node: 'text',

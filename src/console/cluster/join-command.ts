@@ -1,5 +1,5 @@
-import { shellWord } from '../../encoding/text/shell-word.js';
-import type { NodeState } from './health.js';
+import { shellWord } from '../../encoding/text/shell-word.ts';
+import type { NodeState } from './health.ts';
 
 /** How one more node joins. */
 export interface Joining {

@@ -1,14 +1,14 @@
 import type { JSX } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
-import type { ClusterSamples, Sample } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { Pending } from '../parts/states.js';
-import { clockTime } from '../parts/text.js';
-import { usePolled } from '../state/poll.js';
-import { combinedSamples } from './combined-samples.js';
-import type { ClusterState } from './health.js';
-import { Plots } from './plots.js';
+import type { ClusterSamples, Sample } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { Pending } from '../parts/states.tsx';
+import { clockTime } from '../parts/text.ts';
+import { usePolled } from '../state/poll.ts';
+import { combinedSamples } from './combined-samples.ts';
+import type { ClusterState } from './health.ts';
+import { Plots } from './plots.tsx';
 
 const EVERY_MS = 10_000;
 /** No node has this id. */

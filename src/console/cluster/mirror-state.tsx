@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
-import type { MirrorStatusJson } from '../../base/mirror-json.js';
-import { timeMsOf } from '../api/cluster-time.js';
-import { currentMirror } from '../api/mirror.js';
-import { Card } from '../parts/card.js';
-import { Table } from '../parts/table.js';
-import { clockTime, duration, visible } from '../parts/text.js';
-import { addressOf } from '../state/address.js';
-import { quotingCommands } from './health.js';
+import type { MirrorStatusJson } from '../../base/mirror-json.ts';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { currentMirror } from '../api/mirror.ts';
+import { Card } from '../parts/card.tsx';
+import { Table } from '../parts/table.tsx';
+import { clockTime, duration, visible } from '../parts/text.ts';
+import { addressOf } from '../state/address.ts';
+import { quotingCommands } from './health.ts';
 
 const STATES = {
   copying: { level: 'moving', text: 'This mirror is copying the keys of its source.' },

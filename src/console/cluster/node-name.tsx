@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact';
-import type { ClusterState } from './health.js';
+import type { ClusterState } from './health.ts';
 
 const COLORS = 8;
 

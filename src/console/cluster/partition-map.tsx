@@ -1,17 +1,17 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { managementSnippets } from '../code/admin-snippets.js';
-import { Card } from '../parts/card.js';
-import { Confirm } from '../parts/confirm.js';
-import { Select } from '../parts/fields.js';
-import { TableHead } from '../parts/table.js';
-import { count } from '../parts/text.js';
-import { useBlocked } from '../state/session.js';
-import { readClusterAgain } from './current-cluster.js';
-import type { ClusterState, PartitionState } from './health.js';
-import { colorOf, NodeName } from './node-name.js';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { managementSnippets } from '../code/admin-snippets.ts';
+import { Card } from '../parts/card.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { Select } from '../parts/fields.tsx';
+import { TableHead } from '../parts/table.tsx';
+import { count } from '../parts/text.ts';
+import { useBlocked } from '../state/session.ts';
+import { readClusterAgain } from './current-cluster.ts';
+import type { ClusterState, PartitionState } from './health.ts';
+import { colorOf, NodeName } from './node-name.tsx';
 
 /** Under load, followers are always some entries behind, and further if fewer partitions share the writes. */
 const BEHIND_ENTRIES = 3200;

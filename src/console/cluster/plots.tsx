@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
 import { useCallback, useMemo } from 'preact/hooks';
 import type uPlot from 'uplot';
-import type { Sample } from '../../client/management/bodies.js';
-import { axisLook, resolvedColor, usePlot, type PlotLook } from '../parts/plot.js';
-import { bytes, shortNumber } from '../parts/text.js';
+import type { Sample } from '../../client/management/bodies.ts';
+import { axisLook, resolvedColor, usePlot, type PlotLook } from '../parts/plot.ts';
+import { bytes, shortNumber } from '../parts/text.ts';
 
 interface Line {
   readonly name: string;

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
-import type { NodeSplitProgress, PlannedSplitJson, SplitJson } from '../../base/split-json.js';
-import * as calls from '../../client/management/calls.js';
-import { copiedPercent, describeSplit } from '../../client/management/split-text.js';
-import { Card } from '../parts/card.js';
-import { bytes, capitalized } from '../parts/text.js';
-import { usePolledCall } from '../state/poll.js';
+import type { NodeSplitProgress, PlannedSplitJson, SplitJson } from '../../base/split-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { copiedPercent, describeSplit } from '../../client/management/split-text.ts';
+import { Card } from '../parts/card.tsx';
+import { bytes, capitalized } from '../parts/text.ts';
+import { usePolledCall } from '../state/poll.ts';
 
 const EVERY_MS = 1_500;
 

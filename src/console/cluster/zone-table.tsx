@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.js';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { managementSnippets } from '../code/admin-snippets.js';
-import { Button } from '../parts/button.js';
-import { Card } from '../parts/card.js';
-import { Confirm } from '../parts/confirm.js';
-import { TableHead } from '../parts/table.js';
-import { useBlocked } from '../state/session.js';
-import { readClusterAgain } from './current-cluster.js';
-import { quotingCommands } from './health.js';
+import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { managementSnippets } from '../code/admin-snippets.ts';
+import { Button } from '../parts/button.tsx';
+import { Card } from '../parts/card.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { TableHead } from '../parts/table.tsx';
+import { useBlocked } from '../state/session.ts';
+import { readClusterAgain } from './current-cluster.ts';
+import { quotingCommands } from './health.ts';
 
 /** The zones, which of them may fail, and the round trips between them. The node words the sentences. */
 export function ZoneTable({ zones }: { readonly zones: ZoneStatus }): JSX.Element {

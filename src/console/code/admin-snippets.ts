@@ -1,9 +1,9 @@
 // Code for users, roles, tokens, schemas, indexes and backups. No function here takes a secret: the
 // code reads it from a variable or a file.
-import type { FeedStartJson } from '../../base/feed-json.js';
-import type { Role } from '../../base/roles.js';
-import type { IndexDefinitionJson } from '../../base/query-json.js';
-import { shellWord } from '../../encoding/text/shell-word.js';
+import type { FeedStartJson } from '../../base/feed-json.ts';
+import type { Role } from '../../base/roles.ts';
+import type { IndexDefinitionJson } from '../../base/query-json.ts';
+import { shellWord } from '../../encoding/text/shell-word.ts';
 import type {
   AccessKind,
   BackupPlan,
@@ -11,11 +11,11 @@ import type {
   RightQuestion,
   SchemaMode,
   TokenRequest,
-} from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { createFeedCall } from '../api/feeds.js';
-import { compact } from '../json/text.js';
-import { curl as curlCall, hasUser, type Snippets } from './snippets.js';
+} from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { createFeedCall } from '../api/feeds.ts';
+import { compact } from '../json/text.ts';
+import { curl as curlCall, hasUser, type Snippets } from './snippets.ts';
 
 /** Options without a value are left out. */
 type Options = Readonly<Record<string, string | boolean | undefined>>;

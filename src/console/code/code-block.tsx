@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { SegmentedControl } from '../parts/fields.js';
-import { Icon } from '../parts/icons.js';
-import { settings, type Language } from '../state/settings.js';
-import type { Snippets } from './snippets.js';
+import { SegmentedControl } from '../parts/fields.tsx';
+import { Icon } from '../parts/icons.tsx';
+import { settings, type Language } from '../state/settings.ts';
+import type { Snippets } from './snippets.ts';
 
 const LANGUAGES = { curl: 'curl', typescript: 'TypeScript', cli: 'Command line' };
 const COPIED_MS = 1_500;

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { Button } from '../parts/button.js';
-import { Dialog } from '../parts/dialog.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { settings } from '../state/settings.js';
-import { Code, LanguageSwitch } from './code-block.js';
-import type { Snippets } from './snippets.js';
+import { Button } from '../parts/button.tsx';
+import { Dialog } from '../parts/dialog.tsx';
+import { shortcuts } from '../parts/shortcuts.ts';
+import { settings } from '../state/settings.ts';
+import { Code, LanguageSwitch } from './code-block.tsx';
+import type { Snippets } from './snippets.ts';
 
 export type Action = readonly [title: string, snippets: Snippets];
 

@@ -1,10 +1,10 @@
 // Code for the query or aggregate of a form that has no `formProblemOf`.
-import { shellWord } from '../../encoding/text/shell-word.js';
-import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
-import { QUERY_PATHS } from '../api/queries.js';
-import { survivesDoubles } from '../json/order.js';
-import { compact, members } from '../json/text.js';
-import { parsePathList, pointerOf } from '../query/paths.js';
+import { shellWord } from '../../encoding/text/shell-word.ts';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.ts';
+import { QUERY_PATHS } from '../api/queries.ts';
+import { survivesDoubles } from '../json/order.ts';
+import { compact, members } from '../json/text.ts';
+import { parsePathList, pointerOf } from '../query/paths.ts';
 import {
   computationsOf,
   DEFAULT_TIMEOUT_SECONDS,
@@ -12,9 +12,9 @@ import {
   sortOf,
   type Computation,
   type QueryForm,
-} from '../query/query-form.js';
-import type { Action } from './code-button.js';
-import { cli, curl, literal, typescript } from './snippets.js';
+} from '../query/query-form.ts';
+import type { Action } from './code-button.tsx';
+import { cli, curl, literal, typescript } from './snippets.ts';
 
 export function queryActions(form: QueryForm): Action[] {
   const options = clientOptions(form);

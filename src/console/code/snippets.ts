@@ -1,12 +1,12 @@
 import { signal } from '@preact/signals';
-import { shellWord } from '../../encoding/text/shell-word.js';
-import { query } from '../../client/management/calls.js';
-import { isUnwritableType } from '../api/json-body.js';
-import { keyPath, type RangeOptions } from '../api/keys.js';
-import { requestJson } from '../api/request.js';
-import { compact } from '../json/text.js';
-import { session } from '../state/session.js';
-import type { Language } from '../state/settings.js';
+import { shellWord } from '../../encoding/text/shell-word.ts';
+import { query } from '../../client/management/calls.ts';
+import { isUnwritableType } from '../api/json-body.ts';
+import { keyPath, type RangeOptions } from '../api/keys.ts';
+import { requestJson } from '../api/request.ts';
+import { compact } from '../json/text.ts';
+import { session } from '../state/session.ts';
+import type { Language } from '../state/settings.ts';
 
 /** One action as code in each language. */
 export type Snippets = Readonly<Record<Language, string>>;

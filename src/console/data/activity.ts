@@ -1,8 +1,8 @@
 import { computed, signal, type ReadonlySignal } from '@preact/signals';
-import { clusterNow, revisionAt, timeMsOf } from '../api/cluster-time.js';
-import { historyBegin, type WatchTarget } from '../api/keys.js';
-import { watchKeys, type WatchState } from '../api/watch.js';
-import type { Mark } from './time-steps.js';
+import { clusterNow, revisionAt, timeMsOf } from '../api/cluster-time.ts';
+import { historyBegin, type WatchTarget } from '../api/keys.ts';
+import { watchKeys, type WatchState } from '../api/watch.ts';
+import type { Mark } from './time-steps.ts';
 
 interface Gap {
   readonly from: number;

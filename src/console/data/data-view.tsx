@@ -1,17 +1,17 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { Button } from '../parts/button.js';
-import { Search } from '../parts/search.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { change, route } from '../state/address.js';
-import { useBlocked } from '../state/session.js';
-import { followActivity } from './activity.js';
-import { KeyPane } from './key-pane.js';
-import { NewKeyDialog } from './new-key-dialog.js';
-import { PrefixPane } from './prefix-pane.js';
-import { TimeBar } from './time-bar.js';
-import { refreshTree } from './tree.js';
-import { TreeView } from './tree-view.js';
+import { Button } from '../parts/button.tsx';
+import { Search } from '../parts/search.tsx';
+import { shortcuts } from '../parts/shortcuts.ts';
+import { change, route } from '../state/address.ts';
+import { useBlocked } from '../state/session.ts';
+import { followActivity } from './activity.ts';
+import { KeyPane } from './key-pane.tsx';
+import { NewKeyDialog } from './new-key-dialog.tsx';
+import { PrefixPane } from './prefix-pane.tsx';
+import { TimeBar } from './time-bar.tsx';
+import { refreshTree } from './tree.ts';
+import { TreeView } from './tree-view.tsx';
 
 const TYPING_MS = 150;
 

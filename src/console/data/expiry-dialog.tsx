@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { setExpiry } from '../api/keys.js';
-import { expirySnippets } from '../code/snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { Select } from '../parts/fields.js';
-import { clockTime, duration } from '../parts/text.js';
-import { useNow } from '../state/use-now.js';
+import { setExpiry } from '../api/keys.ts';
+import { expirySnippets } from '../code/snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Select } from '../parts/fields.tsx';
+import { clockTime, duration } from '../parts/text.ts';
+import { useNow } from '../state/use-now.ts';
 
 interface ExpiryDialogProps {
   readonly name: string;

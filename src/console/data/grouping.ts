@@ -1,4 +1,4 @@
-import { compareKeys } from './key-order.js';
+import { compareKeys } from './key-order.ts';
 
 /** A key, or a group of keys that are the same up to a separator. */
 export type Entry =

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { query } from '../../client/management/calls.js';
-import { timeMsOf } from '../api/cluster-time.js';
-import { deleteKey, areEqualValues, keyPath, readKey, type Stored } from '../api/keys.js';
-import { violationsOf } from '../api/schemas.js';
-import { CopyButton } from '../code/code-block.js';
-import { CodeButton, type Action } from '../code/code-button.js';
+import { query } from '../../client/management/calls.ts';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { deleteKey, areEqualValues, keyPath, readKey, type Stored } from '../api/keys.ts';
+import { violationsOf } from '../api/schemas.ts';
+import { CopyButton } from '../code/code-block.tsx';
+import { CodeButton, type Action } from '../code/code-button.tsx';
 import {
   deleteSnippets,
   expirySnippets,
@@ -14,19 +14,19 @@ import {
   putSnippets,
   restoreSnippets,
   watchSnippets,
-} from '../code/snippets.js';
-import { Conflict } from '../json/conflict.js';
-import { Diff } from '../json/diff.js';
-import { Editor } from '../json/editor.js';
-import { Button } from '../parts/button.js';
-import { Empty, Failure, Loading } from '../parts/states.js';
-import { showToast, showError } from '../parts/toasts.js';
-import { ago, bytes, clockTime, duration } from '../parts/text.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { changeIfStillAt, route } from '../state/address.js';
-import { useBlocked } from '../state/session.js';
-import type { Activity } from './activity.js';
-import { ExpiryDialog } from './expiry-dialog.js';
+} from '../code/snippets.ts';
+import { Conflict } from '../json/conflict.tsx';
+import { Diff } from '../json/diff.tsx';
+import { Editor } from '../json/editor.tsx';
+import { Button } from '../parts/button.tsx';
+import { Empty, Failure, Loading } from '../parts/states.tsx';
+import { showToast, showError } from '../parts/toasts.tsx';
+import { ago, bytes, clockTime, duration } from '../parts/text.ts';
+import { shortcuts } from '../parts/shortcuts.ts';
+import { changeIfStillAt, route } from '../state/address.ts';
+import { useBlocked } from '../state/session.ts';
+import type { Activity } from './activity.ts';
+import { ExpiryDialog } from './expiry-dialog.tsx';
 import {
   beginKey,
   expiredAfterSeconds,
@@ -38,10 +38,10 @@ import {
   ttlOf,
   type Draft,
   type Replacement,
-} from './open-key.js';
-import { PathLinks } from './path-links.js';
-import { refreshTree } from './tree.js';
-import { useNow } from '../state/use-now.js';
+} from './open-key.ts';
+import { PathLinks } from './path-links.tsx';
+import { refreshTree } from './tree.ts';
+import { useNow } from '../state/use-now.ts';
 
 interface KeyPaneProps {
   readonly name: string;

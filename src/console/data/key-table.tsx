@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
-import { timeMsOf } from '../api/cluster-time.js';
-import { readRange, type KeyPage, type ListedKey } from '../api/keys.js';
-import { isMirrored } from '../api/mirror.js';
-import { Button } from '../parts/button.js';
-import { Empty, Failure, Loading } from '../parts/states.js';
-import { ago, roughly, visible } from '../parts/text.js';
-import { VirtualList } from '../parts/virtual-list.js';
-import { addressOf, route } from '../state/address.js';
-import { readable, useBlocked } from '../state/session.js';
-import { useNow } from '../state/use-now.js';
-import type { Activity } from './activity.js';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { readRange, type KeyPage, type ListedKey } from '../api/keys.ts';
+import { isMirrored } from '../api/mirror.ts';
+import { Button } from '../parts/button.tsx';
+import { Empty, Failure, Loading } from '../parts/states.tsx';
+import { ago, roughly, visible } from '../parts/text.ts';
+import { VirtualList } from '../parts/virtual-list.tsx';
+import { addressOf, route } from '../state/address.ts';
+import { readable, useBlocked } from '../state/session.ts';
+import { useNow } from '../state/use-now.ts';
+import type { Activity } from './activity.ts';
 
 interface KeyTableProps {
   readonly prefix: string;

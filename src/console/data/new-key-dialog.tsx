@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../parts/confirm.js';
-import { Field } from '../parts/fields.js';
-import { change } from '../state/address.js';
-import { beginKey } from './open-key.js';
+import { Confirm } from '../parts/confirm.tsx';
+import { Field } from '../parts/fields.tsx';
+import { change } from '../state/address.ts';
+import { beginKey } from './open-key.ts';
 
 const MAX_BYTES = 4_096;
 

@@ -1,12 +1,12 @@
 import { batch, computed, signal } from '@preact/signals';
-import { clusterNow, timeMsOf } from '../api/cluster-time.js';
-import { deleteKey, areEqualValues, readKey, writeKey, type Stored } from '../api/keys.js';
-import { ApiError } from '../api/request.js';
-import { isUnknownOutcome } from '../api/write-once.js';
-import { keyWord } from '../code/snippets.js';
-import { compact, indented } from '../json/text.js';
-import { syntaxProblem } from '../json/syntax.js';
-import { clockTime } from '../parts/text.js';
+import { clusterNow, timeMsOf } from '../api/cluster-time.ts';
+import { deleteKey, areEqualValues, readKey, writeKey, type Stored } from '../api/keys.ts';
+import { ApiError } from '../api/request.ts';
+import { isUnknownOutcome } from '../api/write-once.ts';
+import { keyWord } from '../code/snippets.ts';
+import { compact, indented } from '../json/text.ts';
+import { syntaxProblem } from '../json/syntax.ts';
+import { clockTime } from '../parts/text.ts';
 
 /** Changes that are not saved yet. They survive a visit to another key. */
 const drafts = signal<ReadonlyMap<string, Draft>>(new Map());

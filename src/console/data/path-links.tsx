@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
-import { Icon } from '../parts/icons.js';
-import { visible } from '../parts/text.js';
-import { SchemaLink } from '../schemas/schema-mark.js';
-import { addressOf, route } from '../state/address.js';
-import { groupsOf } from './grouping.js';
+import { Icon } from '../parts/icons.tsx';
+import { visible } from '../parts/text.ts';
+import { SchemaLink } from '../schemas/schema-mark.tsx';
+import { addressOf, route } from '../state/address.ts';
+import { groupsOf } from './grouping.ts';
 
 /** A key or prefix. Each of its groups is a link, and so is its schema. */
 export function PathLinks({ text }: { readonly text: string }): JSX.Element {

@@ -1,21 +1,21 @@
 import type { JSX } from 'preact';
-import { shellWord } from '../../encoding/text/shell-word.js';
-import { timeMsOf } from '../api/cluster-time.js';
-import { isUnwritableType } from '../api/json-body.js';
-import { readKey, readRange, type Stored } from '../api/keys.js';
-import { requestJson } from '../api/request.js';
-import { writeOnce } from '../api/write-once.js';
-import { Code } from '../code/code-block.js';
-import { cli } from '../code/snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { showToast } from '../parts/toasts.js';
-import { clockTime, count, visible } from '../parts/text.js';
-import { describedError, Pending } from '../parts/states.js';
-import { change } from '../state/address.js';
-import { useLoaded } from '../state/poll.js';
-import { useIsMounted } from '../state/use-is-mounted.js';
-import { isPastExpiry, restoreKey, secondsLeft } from './open-key.js';
-import { refreshTree } from './tree.js';
+import { shellWord } from '../../encoding/text/shell-word.ts';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { isUnwritableType } from '../api/json-body.ts';
+import { readKey, readRange, type Stored } from '../api/keys.ts';
+import { requestJson } from '../api/request.ts';
+import { writeOnce } from '../api/write-once.ts';
+import { Code } from '../code/code-block.tsx';
+import { cli } from '../code/snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { showToast } from '../parts/toasts.tsx';
+import { clockTime, count, visible } from '../parts/text.ts';
+import { describedError, Pending } from '../parts/states.tsx';
+import { change } from '../state/address.ts';
+import { useLoaded } from '../state/poll.ts';
+import { useIsMounted } from '../state/use-is-mounted.ts';
+import { isPastExpiry, restoreKey, secondsLeft } from './open-key.ts';
+import { refreshTree } from './tree.ts';
 
 interface RestoreDialogProps {
   readonly prefix: string;

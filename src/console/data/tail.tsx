@@ -1,15 +1,15 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { timeMsOf } from '../api/cluster-time.js';
-import { watchKeys, type Change, type WatchState } from '../api/watch.js';
-import { Button } from '../parts/button.js';
-import { Empty } from '../parts/states.js';
-import { clockTime, count, shortNumber, visible } from '../parts/text.js';
-import { VirtualList } from '../parts/virtual-list.js';
-import { addressOf } from '../state/address.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { preview } from './key-table.js';
-import { WatchLabel } from './watch-label.js';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { watchKeys, type Change, type WatchState } from '../api/watch.ts';
+import { Button } from '../parts/button.tsx';
+import { Empty } from '../parts/states.tsx';
+import { clockTime, count, shortNumber, visible } from '../parts/text.ts';
+import { VirtualList } from '../parts/virtual-list.tsx';
+import { addressOf } from '../state/address.ts';
+import { shortcuts } from '../parts/shortcuts.ts';
+import { preview } from './key-table.tsx';
+import { WatchLabel } from './watch-label.tsx';
 
 const MAX_ROWS = 1_000;
 const ROW_PX = 30;

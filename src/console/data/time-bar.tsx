@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { revisionAt, timeMsOf } from '../api/cluster-time.js';
-import { Button } from '../parts/button.js';
-import { ago, clockTime, duration } from '../parts/text.js';
-import { change } from '../state/address.js';
-import { useNow } from '../state/use-now.js';
-import type { Activity } from './activity.js';
-import { momentAfter, momentBefore, type Mark } from './time-steps.js';
-import { WatchLabel } from './watch-label.js';
+import { revisionAt, timeMsOf } from '../api/cluster-time.ts';
+import { Button } from '../parts/button.tsx';
+import { ago, clockTime, duration } from '../parts/text.ts';
+import { change } from '../state/address.ts';
+import { useNow } from '../state/use-now.ts';
+import type { Activity } from './activity.ts';
+import { momentAfter, momentBefore, type Mark } from './time-steps.ts';
+import { WatchLabel } from './watch-label.tsx';
 
 const BARS = 120;
 

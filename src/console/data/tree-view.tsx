@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useState } from 'preact/hooks';
-import { Icon } from '../parts/icons.js';
-import { describedError, Empty } from '../parts/states.js';
-import { shortNumber, visible } from '../parts/text.js';
-import { VirtualList } from '../parts/virtual-list.js';
-import { SchemaMark } from '../schemas/schema-mark.js';
-import { change, route } from '../state/address.js';
-import { hasDraft } from './open-key.js';
-import { nameOf } from './grouping.js';
+import { Icon } from '../parts/icons.tsx';
+import { describedError, Empty } from '../parts/states.tsx';
+import { shortNumber, visible } from '../parts/text.ts';
+import { VirtualList } from '../parts/virtual-list.tsx';
+import { SchemaMark } from '../schemas/schema-mark.tsx';
+import { change, route } from '../state/address.ts';
+import { hasDraft } from './open-key.ts';
+import { nameOf } from './grouping.ts';
 import {
   countOf,
   loadLevel,
@@ -20,7 +20,7 @@ import {
   setOpen,
   wantCount,
   type Row,
-} from './tree.js';
+} from './tree.ts';
 
 const ROW_PX = 28;
 const REFRESH_MS = 10_000;

@@ -1,10 +1,10 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
-import { countKeys, readRange } from '../api/keys.js';
-import { beganOffline, isMirrored } from '../api/mirror.js';
-import { route } from '../state/address.js';
-import { readable, session } from '../state/session.js';
-import { groupsOf, isStillShown, levelOf, nameOf, type Entry, type LevelPage } from './grouping.js';
-import { compareKeys } from './key-order.js';
+import { countKeys, readRange } from '../api/keys.ts';
+import { beganOffline, isMirrored } from '../api/mirror.ts';
+import { route } from '../state/address.ts';
+import { readable, session } from '../state/session.ts';
+import { groupsOf, isStillShown, levelOf, nameOf, type Entry, type LevelPage } from './grouping.ts';
+import { compareKeys } from './key-order.ts';
 
 interface Level {
   readonly entries: readonly Entry[];

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { WatchState } from '../api/watch.js';
+import type { WatchState } from '../api/watch.ts';
 
 const TEXTS = {
   live: 'Live',

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { NodeAnswers } from '../../base/cluster-json.js';
+import type { NodeAnswers } from '../../base/cluster-json.ts';
 
 export function MissingNodes({
   answers,

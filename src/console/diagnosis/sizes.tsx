@@ -1,17 +1,17 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SizesJson } from '../../base/diagnosis-json.js';
-import * as calls from '../../client/management/calls.js';
-import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../client/management/diagnosis-text.js';
-import { send } from '../api/request.js';
-import { Button } from '../parts/button.js';
-import { Card } from '../parts/card.js';
-import { Field } from '../parts/fields.js';
-import { Pending } from '../parts/states.js';
-import { Table } from '../parts/table.js';
-import { bytes, capitalized, visible } from '../parts/text.js';
-import { useLoaded, usePolledCall } from '../state/poll.js';
-import { MissingNodes } from './missing-nodes.js';
+import type { SizesJson } from '../../base/diagnosis-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../client/management/diagnosis-text.ts';
+import { send } from '../api/request.ts';
+import { Button } from '../parts/button.tsx';
+import { Card } from '../parts/card.tsx';
+import { Field } from '../parts/fields.tsx';
+import { Pending } from '../parts/states.tsx';
+import { Table } from '../parts/table.tsx';
+import { bytes, capitalized, visible } from '../parts/text.ts';
+import { useLoaded, usePolledCall } from '../state/poll.ts';
+import { MissingNodes } from './missing-nodes.tsx';
 
 const EVERY_MS = 60_000;
 const DISK_COLUMNS = {

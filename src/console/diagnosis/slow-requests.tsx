@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
-import * as calls from '../../client/management/calls.js';
-import { slowPlan, slowSubject, slowUser } from '../../client/management/diagnosis-text.js';
-import { Card } from '../parts/card.js';
-import { Pending } from '../parts/states.js';
-import { Table } from '../parts/table.js';
-import { clockTime, visible } from '../parts/text.js';
-import { usePolledCall } from '../state/poll.js';
-import { MissingNodes } from './missing-nodes.js';
+import * as calls from '../../client/management/calls.ts';
+import { slowPlan, slowSubject, slowUser } from '../../client/management/diagnosis-text.ts';
+import { Card } from '../parts/card.tsx';
+import { Pending } from '../parts/states.tsx';
+import { Table } from '../parts/table.tsx';
+import { clockTime, visible } from '../parts/text.ts';
+import { usePolledCall } from '../state/poll.ts';
+import { MissingNodes } from './missing-nodes.tsx';
 
 const EVERY_MS = 5_000;
 const MAX_ROWS = 100;

@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import * as calls from '../../client/management/calls.js';
-import type { Feed } from '../api/feeds.js';
-import { clusterNow, timeMsOf } from '../api/cluster-time.js';
-import { send } from '../api/request.js';
-import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/admin-snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { clockTime } from '../parts/text.js';
-import { showToast } from '../parts/toasts.js';
-import { feedStartOf, whyNoStart, type StartForm } from './feed-form.js';
-import { batchSummary } from './feed-row.js';
-import { StartFields } from './start-fields.js';
+import * as calls from '../../client/management/calls.ts';
+import type { Feed } from '../api/feeds.ts';
+import { clusterNow, timeMsOf } from '../api/cluster-time.ts';
+import { send } from '../api/request.ts';
+import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/admin-snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { clockTime } from '../parts/text.ts';
+import { showToast } from '../parts/toasts.tsx';
+import { feedStartOf, whyNoStart, type StartForm } from './feed-form.ts';
+import { batchSummary } from './feed-row.tsx';
+import { StartFields } from './start-fields.tsx';
 
 interface FeedDialogProps {
   readonly feed: Feed;

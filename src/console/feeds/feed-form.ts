@@ -1,8 +1,8 @@
 // What the user has typed into the dialogs of feeds, and the requests that follow from it.
-import type { FeedStartJson, SinkJson } from '../../base/feed-json.js';
-import type { FeedDefinition } from '../../client/management/bodies.js';
-import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
-import { syntaxProblem } from '../json/syntax.js';
+import type { FeedStartJson, SinkJson } from '../../base/feed-json.ts';
+import type { FeedDefinition } from '../../client/management/bodies.ts';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.ts';
+import { syntaxProblem } from '../json/syntax.ts';
 
 export interface StartForm {
   readonly start: 'now' | 'since' | 'initial';

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
-import type { FailedBatchJson, FeedState } from '../../base/feed-json.js';
-import * as calls from '../../client/management/calls.js';
-import type { Feed } from '../api/feeds.js';
-import { send } from '../api/request.js';
-import { Button } from '../parts/button.js';
-import { duration, visible } from '../parts/text.js';
-import { showToast, showError } from '../parts/toasts.js';
+import type { FailedBatchJson, FeedState } from '../../base/feed-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import type { Feed } from '../api/feeds.ts';
+import { send } from '../api/request.ts';
+import { Button } from '../parts/button.tsx';
+import { duration, visible } from '../parts/text.ts';
+import { showToast, showError } from '../parts/toasts.tsx';
 
 export type FeedAction = 'replay' | 'skip' | 'delete';
 

@@ -1,25 +1,25 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readFeeds, type FeedList } from '../api/feeds.js';
-import { isLoginNeeded } from '../api/request.js';
+import { readFeeds, type FeedList } from '../api/feeds.ts';
+import { isLoginNeeded } from '../api/request.ts';
 import {
   createFeedSnippets,
   deleteFeedSnippets,
   listFeedsSnippets,
   pauseFeedSnippets,
   resumeFeedSnippets,
-} from '../code/admin-snippets.js';
-import { Code } from '../code/code-block.js';
-import { CodeButton, type Action } from '../code/code-button.js';
-import { Button } from '../parts/button.js';
-import { Card } from '../parts/card.js';
-import { PageHead } from '../parts/page-head.js';
-import { Empty, Failure, PendingPage } from '../parts/states.js';
-import { usePolled } from '../state/poll.js';
-import { session, useAccessBlocked } from '../state/session.js';
-import { DeleteFeedDialog, ReplayDialog, SkipDialog } from './feed-dialogs.js';
-import { FeedRow, type FeedAction } from './feed-row.js';
-import { NewFeedDialog } from './new-feed-dialog.js';
+} from '../code/admin-snippets.ts';
+import { Code } from '../code/code-block.tsx';
+import { CodeButton, type Action } from '../code/code-button.tsx';
+import { Button } from '../parts/button.tsx';
+import { Card } from '../parts/card.tsx';
+import { PageHead } from '../parts/page-head.tsx';
+import { Empty, Failure, PendingPage } from '../parts/states.tsx';
+import { usePolled } from '../state/poll.ts';
+import { session, useAccessBlocked } from '../state/session.ts';
+import { DeleteFeedDialog, ReplayDialog, SkipDialog } from './feed-dialogs.tsx';
+import { FeedRow, type FeedAction } from './feed-row.tsx';
+import { NewFeedDialog } from './new-feed-dialog.tsx';
 
 const EVERY_MS = 2_000;
 const DIALOGS = { replay: ReplayDialog, skip: SkipDialog, delete: DeleteFeedDialog };

@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { createFeedCall, readFeeds, type FeedList } from '../api/feeds.js';
-import { createFeedSnippets } from '../code/admin-snippets.js';
-import { Code } from '../code/code-block.js';
-import { Confirm } from '../parts/confirm.js';
-import { Notice } from '../parts/dialog.js';
-import { Field, Select } from '../parts/fields.js';
-import { S3Fields } from '../parts/s3-fields.js';
-import { visible } from '../parts/text.js';
-import { showToast, showWarning } from '../parts/toasts.js';
-import { useIsMounted } from '../state/use-is-mounted.js';
-import { ApiError, send } from '../api/request.js';
+import { createFeedCall, readFeeds, type FeedList } from '../api/feeds.ts';
+import { createFeedSnippets } from '../code/admin-snippets.ts';
+import { Code } from '../code/code-block.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { Notice } from '../parts/dialog.tsx';
+import { Field, Select } from '../parts/fields.tsx';
+import { S3Fields } from '../parts/s3-fields.tsx';
+import { visible } from '../parts/text.ts';
+import { showToast, showWarning } from '../parts/toasts.tsx';
+import { useIsMounted } from '../state/use-is-mounted.ts';
+import { ApiError, send } from '../api/request.ts';
 import {
   asShown,
   definitionOf,
@@ -21,8 +21,8 @@ import {
   whyNotCreated,
   type FeedForm,
   type SinkKind,
-} from './feed-form.js';
-import { StartFields } from './start-fields.js';
+} from './feed-form.ts';
+import { StartFields } from './start-fields.tsx';
 
 interface NewFeedDialogProps {
   readonly list: FeedList;

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
-import { Field, Select } from '../parts/fields.js';
-import type { StartForm } from './feed-form.js';
+import { Field, Select } from '../parts/fields.tsx';
+import type { StartForm } from './feed-form.ts';
 
 interface StartFieldsProps {
   readonly form: StartForm;

@@ -1,8 +1,8 @@
 import { computed } from '@preact/signals';
-import type { IndexList } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { poller } from '../state/poll.js';
+import type { IndexList } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { poller } from '../state/poll.ts';
 
 const EVERY_MS = 15_000;
 const WHILE_BUILDING_MS = 500;

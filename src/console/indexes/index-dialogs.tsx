@@ -1,15 +1,15 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { createIndexSnippets, deleteIndexSnippets } from '../code/admin-snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { Field } from '../parts/fields.js';
-import { showToast } from '../parts/toasts.js';
-import { parsePathList, pathListText } from '../query/paths.js';
-import { currentIndexes, readIndexesAgain } from './current-indexes.js';
-import { proposedName } from './index-name.js';
+import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { createIndexSnippets, deleteIndexSnippets } from '../code/admin-snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Field } from '../parts/fields.tsx';
+import { showToast } from '../parts/toasts.tsx';
+import { parsePathList, pathListText } from '../query/paths.ts';
+import { currentIndexes, readIndexesAgain } from './current-indexes.ts';
+import { proposedName } from './index-name.ts';
 
 interface NewIndexDialogProps {
   /** The initial values of the fields. */

@@ -1,4 +1,4 @@
-import type { IndexDefinitionJson } from '../../base/query-json.js';
+import type { IndexDefinitionJson } from '../../base/query-json.ts';
 
 /** Leaves room for a numeric suffix. */
 const MAX_PROPOSED_CHARACTERS = 56;

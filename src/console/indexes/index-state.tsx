@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
-import type { IndexJson } from '../../base/query-json.js';
-import { count } from '../parts/text.js';
+import type { IndexJson } from '../../base/query-json.ts';
+import { count } from '../parts/text.ts';
 
 export function IndexState({ index }: { readonly index: IndexJson }): JSX.Element {
   const { name, state, partitions, convertedPartitions } = index;

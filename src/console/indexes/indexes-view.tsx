@@ -1,18 +1,18 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
-import { createIndexSnippets, deleteIndexSnippets, listIndexesSnippets } from '../code/admin-snippets.js';
-import { Button } from '../parts/button.js';
-import { Entry, EntryList } from '../parts/entry-list.js';
-import { PageHead } from '../parts/page-head.js';
-import { Empty } from '../parts/states.js';
-import { visible } from '../parts/text.js';
-import { pathListText } from '../query/paths.js';
-import { addressOf } from '../state/address.js';
-import { useBlocked } from '../state/session.js';
-import { currentIndexes, followIndexes, indexesError, readIndexesAgain } from './current-indexes.js';
-import { DeleteIndexDialog, NewIndexDialog } from './index-dialogs.js';
-import { IndexState } from './index-state.js';
+import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.ts';
+import { createIndexSnippets, deleteIndexSnippets, listIndexesSnippets } from '../code/admin-snippets.ts';
+import { Button } from '../parts/button.tsx';
+import { Entry, EntryList } from '../parts/entry-list.tsx';
+import { PageHead } from '../parts/page-head.tsx';
+import { Empty } from '../parts/states.tsx';
+import { visible } from '../parts/text.ts';
+import { pathListText } from '../query/paths.ts';
+import { addressOf } from '../state/address.ts';
+import { useBlocked } from '../state/session.ts';
+import { currentIndexes, followIndexes, indexesError, readIndexesAgain } from './current-indexes.ts';
+import { DeleteIndexDialog, NewIndexDialog } from './index-dialogs.tsx';
+import { IndexState } from './index-state.tsx';
 
 export function IndexesView(): JSX.Element {
   const [dialog, setDialog] = useState<'new' | IndexJson | null>(null);

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import { Button } from '../parts/button.js';
-import { duration } from '../parts/text.js';
-import { Diff } from './diff.js';
+import { Button } from '../parts/button.tsx';
+import { duration } from '../parts/text.ts';
+import { Diff } from './diff.tsx';
 
 interface ConflictProps {
   readonly noun: 'key' | 'schema';

@@ -1,7 +1,7 @@
 import { diffArrays } from 'diff';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { indented } from './text.js';
+import { indented } from './text.ts';
 
 interface Line {
   readonly mark: '+' | '-' | ' ' | '…';

@@ -25,11 +25,11 @@ import { tags } from '@lezer/highlight';
 import { effect, type ReadonlySignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { fromRelaxedJson, type Rewritten } from '../../encoding/text/relaxed-json.js';
-import type { Violation } from '../../base/errors.js';
-import { violationText } from '../api/schemas.js';
-import { syntaxProblem } from './syntax.js';
-import { pointerFinder } from './text.js';
+import { fromRelaxedJson, type Rewritten } from '../../encoding/text/relaxed-json.ts';
+import type { Violation } from '../../base/errors.ts';
+import { violationText } from '../api/schemas.ts';
+import { syntaxProblem } from './syntax.ts';
+import { pointerFinder } from './text.ts';
 
 interface EditorProps {
   readonly text: ReadonlySignal<string>;

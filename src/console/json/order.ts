@@ -1,5 +1,5 @@
 // The order of JSON scalars as text, with numbers compared by all their digits.
-import { compareKeys } from '../data/key-order.js';
+import { compareKeys } from '../data/key-order.ts';
 
 export type JsonKind = 'null' | 'boolean' | 'number' | 'string' | 'nested';
 

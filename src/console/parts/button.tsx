@@ -1,6 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Icon, type IconName } from './icons.js';
+import { Icon, type IconName } from './icons.tsx';
 
 interface ButtonProps {
   readonly onClick?: (event: MouseEvent) => void;

@@ -1,11 +1,11 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useRef } from 'preact/hooks';
-import type { Snippets } from '../code/snippets.js';
-import { SameAsCode } from '../code/code-block.js';
-import { useSubmit } from '../state/use-submit.js';
-import { Button } from './button.js';
-import { Dialog } from './dialog.js';
-import { Failure } from './states.js';
+import type { Snippets } from '../code/snippets.ts';
+import { SameAsCode } from '../code/code-block.tsx';
+import { useSubmit } from '../state/use-submit.ts';
+import { Button } from './button.tsx';
+import { Dialog } from './dialog.tsx';
+import { Failure } from './states.tsx';
 
 interface ConfirmProps {
   readonly title: string;

@@ -1,15 +1,15 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
-import { CodeButton, type Action } from '../code/code-button.js';
-import { change, route } from '../state/address.js';
-import type { Polled } from '../state/poll.js';
-import { Button } from './button.js';
-import { Search } from './search.js';
-import { shortcuts } from './shortcuts.js';
-import { Empty, Failure, Loading } from './states.js';
-import { count } from './text.js';
-import { VirtualList } from './virtual-list.js';
+import { CodeButton, type Action } from '../code/code-button.tsx';
+import { change, route } from '../state/address.ts';
+import type { Polled } from '../state/poll.ts';
+import { Button } from './button.tsx';
+import { Search } from './search.tsx';
+import { shortcuts } from './shortcuts.ts';
+import { Empty, Failure, Loading } from './states.tsx';
+import { count } from './text.ts';
+import { VirtualList } from './virtual-list.tsx';
 
 interface EntryListProps<T> {
   /** What one entry is: `user`. */

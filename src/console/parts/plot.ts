@@ -2,7 +2,7 @@ import type { RefObject } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import { settings } from '../state/settings.js';
+import { settings } from '../state/settings.ts';
 
 export type PlotLook = Omit<uPlot.Options, 'width' | 'height'>;
 

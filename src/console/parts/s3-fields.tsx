@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { Field, Select } from './fields.js';
+import { Field, Select } from './fields.tsx';
 
 type FieldName = 'endpoint' | 'region' | 'sse' | 'sseKmsKeyId' | 'accessKeyId' | 'secretAccessKey';
 

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { Icon } from './icons.js';
-import { shortcuts } from './shortcuts.js';
+import { Icon } from './icons.tsx';
+import { shortcuts } from './shortcuts.ts';
 
 interface SearchProps {
   readonly label: string;

@@ -1,8 +1,8 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { ApiError } from '../api/request.js';
-import { violationsOf, violationText } from '../api/schemas.js';
-import { Button } from './button.js';
-import { Icon, type IconName } from './icons.js';
+import { ApiError } from '../api/request.ts';
+import { violationsOf, violationText } from '../api/schemas.ts';
+import { Button } from './button.tsx';
+import { Icon, type IconName } from './icons.tsx';
 
 interface EmptyProps {
   readonly icon: IconName;

@@ -1,4 +1,4 @@
-import { durationText } from '../../client/management/duration-text.js';
+import { durationText } from '../../client/management/duration-text.ts';
 
 const NUMBER = new Intl.NumberFormat('en');
 const SHORT = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
@@ -23,7 +23,7 @@ export function shortNumber(number: number): string {
   return SHORT.format(number);
 }
 
-export { sizeText as bytes } from '../../client/management/size-text.js';
+export { sizeText as bytes } from '../../client/management/size-text.ts';
 export { durationText as duration };
 
 /** Rounds down to the minute, so that the text does not change all the time. */

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { Button } from './button.js';
-import { describedError } from './states.js';
+import { Button } from './button.tsx';
+import { describedError } from './states.tsx';
 
 interface Toast {
   readonly id: number;

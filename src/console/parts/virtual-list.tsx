@@ -1,6 +1,6 @@
 import type { HTMLAttributes, JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { useRowsInSight } from './rows-in-sight.js';
+import { useRowsInSight } from './rows-in-sight.ts';
 
 interface VirtualListProps<T> {
   readonly items: readonly T[];

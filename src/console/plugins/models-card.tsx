@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
-import * as calls from '../../client/management/calls.js';
-import type { ModelListJson } from '../../plugins/models/model-json.js';
-import { Code } from '../code/code-block.js';
-import { Failure } from '../parts/states.js';
-import { Table } from '../parts/table.js';
-import { bytes, visible } from '../parts/text.js';
-import { usePolledCall } from '../state/poll.js';
+import * as calls from '../../client/management/calls.ts';
+import type { ModelListJson } from '../../plugins/models/model-json.ts';
+import { Code } from '../code/code-block.tsx';
+import { Failure } from '../parts/states.tsx';
+import { Table } from '../parts/table.tsx';
+import { bytes, visible } from '../parts/text.ts';
+import { usePolledCall } from '../state/poll.ts';
 
 const LIST_MODELS: calls.Call<ModelListJson> = { method: 'GET', path: `${calls.listPlugins.path}/models/v2/models` };
 /** The list reads every version of every model, and these change seldom. */

@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
-import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
-import * as calls from '../../client/management/calls.js';
-import { managementSnippets } from '../code/admin-snippets.js';
-import { Code } from '../code/code-block.js';
-import { CodeButton } from '../code/code-button.js';
-import { Card } from '../parts/card.js';
-import { PageHead } from '../parts/page-head.js';
-import { Failure, PendingPage } from '../parts/states.js';
-import { Table } from '../parts/table.js';
-import { count, duration, visible } from '../parts/text.js';
-import { usePolledCall } from '../state/poll.js';
-import { ModelsCard } from './models-card.js';
+import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.ts';
+import * as calls from '../../client/management/calls.ts';
+import { managementSnippets } from '../code/admin-snippets.ts';
+import { Code } from '../code/code-block.tsx';
+import { CodeButton } from '../code/code-button.tsx';
+import { Card } from '../parts/card.tsx';
+import { PageHead } from '../parts/page-head.tsx';
+import { Failure, PendingPage } from '../parts/states.tsx';
+import { Table } from '../parts/table.tsx';
+import { count, duration, visible } from '../parts/text.ts';
+import { usePolledCall } from '../state/poll.ts';
+import { ModelsCard } from './models-card.tsx';
 
 const EVERY_MS = 2_000;
 const FIRST_PLUGIN = `export default function hello(plugin) {

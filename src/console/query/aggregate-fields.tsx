@@ -1,10 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useId, useRef, useState } from 'preact/hooks';
-import { readRange } from '../api/keys.js';
-import { Button } from '../parts/button.js';
-import { Field, Select } from '../parts/fields.js';
-import { useLoaded } from '../state/poll.js';
-import { pathListText, pathsIn } from './paths.js';
+import { readRange } from '../api/keys.ts';
+import { Button } from '../parts/button.tsx';
+import { Field, Select } from '../parts/fields.tsx';
+import { useLoaded } from '../state/poll.ts';
+import { pathListText, pathsIn } from './paths.ts';
 import {
   computationsOf,
   NEW_COMPUTATION,
@@ -14,7 +14,7 @@ import {
   type FormProblem,
   type Grouping,
   type QueryForm,
-} from './query-form.js';
+} from './query-form.ts';
 
 interface AggregateFieldsProps {
   readonly form: QueryForm;

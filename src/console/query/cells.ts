@@ -1,9 +1,9 @@
 // How JSON values become the columns and cells of a table.
-import { quotedIfAmbiguous } from '../../encoding/text/table-columns.js';
-import { jsonKindOf, type JsonKind } from '../json/order.js';
-import { members } from '../json/text.js';
-import { visible } from '../parts/text.js';
-import { pathOf } from './paths.js';
+import { quotedIfAmbiguous } from '../../encoding/text/table-columns.ts';
+import { jsonKindOf, type JsonKind } from '../json/order.ts';
+import { members } from '../json/text.ts';
+import { visible } from '../parts/text.ts';
+import { pathOf } from './paths.ts';
 
 export interface Cell {
   readonly kind: JsonKind;

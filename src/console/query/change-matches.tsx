@@ -1,19 +1,19 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
-import { changedText } from '../../client/management/filtered-write-totals.js';
-import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
-import { writeByFilter } from '../api/filtered-write.js';
-import { syntaxProblem } from '../json/syntax.js';
-import { Button } from '../parts/button.js';
-import { Confirm } from '../parts/confirm.js';
-import { Field } from '../parts/fields.js';
-import { Failure } from '../parts/states.js';
-import { count } from '../parts/text.js';
-import { showToast, showError } from '../parts/toasts.js';
-import { useLoaded } from '../state/poll.js';
-import { useBlocked } from '../state/session.js';
-import type { QueryForm } from './query-form.js';
+import type { FilteredWriteResult } from '../../base/filtered-write-json.ts';
+import { changedText } from '../../client/management/filtered-write-totals.ts';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.ts';
+import { writeByFilter } from '../api/filtered-write.ts';
+import { syntaxProblem } from '../json/syntax.ts';
+import { Button } from '../parts/button.tsx';
+import { Confirm } from '../parts/confirm.tsx';
+import { Field } from '../parts/fields.tsx';
+import { Failure } from '../parts/states.tsx';
+import { count } from '../parts/text.ts';
+import { showToast, showError } from '../parts/toasts.tsx';
+import { useLoaded } from '../state/poll.ts';
+import { useBlocked } from '../state/session.ts';
+import type { QueryForm } from './query-form.ts';
 
 /** `member` is the member of the request that holds the change. */
 const ACTIONS = {

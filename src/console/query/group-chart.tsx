@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
 import { useCallback, useMemo, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import { Select } from '../parts/fields.js';
-import { axisLook, resolvedColor, usePlot, type PlotLook } from '../parts/plot.js';
-import { count } from '../parts/text.js';
-import { cellOf } from './cells.js';
-import type { Column } from './result-table.js';
+import { Select } from '../parts/fields.tsx';
+import { axisLook, resolvedColor, usePlot, type PlotLook } from '../parts/plot.ts';
+import { count } from '../parts/text.ts';
+import { cellOf } from './cells.ts';
+import type { Column } from './result-table.tsx';
 
 interface GroupChartProps {
   readonly columns: readonly Column[];

@@ -1,12 +1,12 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { Group } from '../api/queries.js';
-import { compareJson } from '../json/order.js';
-import { shapeOf, shown } from './cells.js';
-import { GroupChart } from './group-chart.js';
-import { directionOf, nextSort } from './paths.js';
-import { computationsOf, type Grouping, type QueryForm } from './query-form.js';
-import { JsonCell, ResultTable, type Column } from './result-table.js';
+import type { Group } from '../api/queries.ts';
+import { compareJson } from '../json/order.ts';
+import { shapeOf, shown } from './cells.ts';
+import { GroupChart } from './group-chart.tsx';
+import { directionOf, nextSort } from './paths.ts';
+import { computationsOf, type Grouping, type QueryForm } from './query-form.ts';
+import { JsonCell, ResultTable, type Column } from './result-table.tsx';
 
 interface GroupTableViewProps {
   /** The aggregate that has made the groups. */

@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { columnsOf, MAX_COLUMNS } from '../../encoding/text/table-columns.js';
-import type { FoundItem } from '../api/queries.js';
-import { count } from '../parts/text.js';
-import { addressOf, go, type Route } from '../state/address.js';
-import { fieldsOf, shapeOf, shown, titleOf } from './cells.js';
-import { directionOf, nextSort, parsePathList, pathListText } from './paths.js';
-import type { QueryForm } from './query-form.js';
-import { JsonCell, ResultTable, type Column } from './result-table.js';
+import { columnsOf, MAX_COLUMNS } from '../../encoding/text/table-columns.ts';
+import type { FoundItem } from '../api/queries.ts';
+import { count } from '../parts/text.ts';
+import { addressOf, go, type Route } from '../state/address.ts';
+import { fieldsOf, shapeOf, shown, titleOf } from './cells.ts';
+import { directionOf, nextSort, parsePathList, pathListText } from './paths.ts';
+import type { QueryForm } from './query-form.ts';
+import { JsonCell, ResultTable, type Column } from './result-table.tsx';
 
 interface ItemTableProps {
   /** The query that has found the items. */

@@ -1,6 +1,6 @@
 // Paths into values, as queries name them, and lists of paths as one line of text.
-import { spellingRemedyOf } from '../../encoding/text/path-spelling.js';
-import { elements, members } from '../json/text.js';
+import { spellingRemedyOf } from '../../encoding/text/path-spelling.ts';
+import { elements, members } from '../json/text.ts';
 
 /** A path with dots if the names allow it, and otherwise a JSON pointer. No names: the whole value. */
 export function pathOf(names: readonly string[]): string {

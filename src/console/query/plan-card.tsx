@@ -1,18 +1,18 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
-import { QUERY_PATHS, readExplanation, suggestedIndexOf } from '../api/queries.js';
-import { currentIndexes } from '../indexes/current-indexes.js';
-import { NewIndexDialog } from '../indexes/index-dialogs.js';
-import { IndexState } from '../indexes/index-state.js';
-import { Button } from '../parts/button.js';
-import { count, visible } from '../parts/text.js';
-import { addressOf } from '../state/address.js';
-import { useLoaded } from '../state/poll.js';
-import { useBlocked } from '../state/session.js';
-import { pathListText } from './paths.js';
-import { requestOf, type QueryForm } from './query-form.js';
-import type { QueryControls } from './use-run.js';
+import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.ts';
+import { QUERY_PATHS, readExplanation, suggestedIndexOf } from '../api/queries.ts';
+import { currentIndexes } from '../indexes/current-indexes.ts';
+import { NewIndexDialog } from '../indexes/index-dialogs.tsx';
+import { IndexState } from '../indexes/index-state.tsx';
+import { Button } from '../parts/button.tsx';
+import { count, visible } from '../parts/text.ts';
+import { addressOf } from '../state/address.ts';
+import { useLoaded } from '../state/poll.ts';
+import { useBlocked } from '../state/session.ts';
+import { pathListText } from './paths.ts';
+import { requestOf, type QueryForm } from './query-form.ts';
+import type { QueryControls } from './use-run.ts';
 
 interface PlanCardProps {
   readonly form: QueryForm;

@@ -1,17 +1,17 @@
 import { useComputed, type Signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { timeMsOf } from '../api/cluster-time.js';
-import { CodeButton } from '../code/code-button.js';
-import { queryActions } from '../code/query-snippets.js';
-import { currentIndexes } from '../indexes/current-indexes.js';
-import { Editor } from '../json/editor.js';
-import { Button } from '../parts/button.js';
-import { Field, SegmentedControl, Select } from '../parts/fields.js';
-import { Icon } from '../parts/icons.js';
-import { clockTime, duration, visible } from '../parts/text.js';
-import { readable } from '../state/session.js';
-import { AggregateFields, GroupOrderFields } from './aggregate-fields.js';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { CodeButton } from '../code/code-button.tsx';
+import { queryActions } from '../code/query-snippets.ts';
+import { currentIndexes } from '../indexes/current-indexes.ts';
+import { Editor } from '../json/editor.tsx';
+import { Button } from '../parts/button.tsx';
+import { Field, SegmentedControl, Select } from '../parts/fields.tsx';
+import { Icon } from '../parts/icons.tsx';
+import { clockTime, duration, visible } from '../parts/text.ts';
+import { readable } from '../state/session.ts';
+import { AggregateFields, GroupOrderFields } from './aggregate-fields.tsx';
 import {
   DEFAULT_TIMEOUT_SECONDS,
   MAX_TIMEOUT_SECONDS,
@@ -19,8 +19,8 @@ import {
   formProblemOf,
   type FormProblem,
   type QueryForm,
-} from './query-form.js';
-import type { QueryControls } from './use-run.js';
+} from './query-form.ts';
+import type { QueryControls } from './use-run.ts';
 
 interface QueryBarProps {
   readonly draft: Signal<QueryForm>;

@@ -1,9 +1,9 @@
 // A query has three forms: the fields that the user fills in, the parameters of the page's address,
 // and the body of the request. All three keep JSON as text, so numbers keep their digits.
-import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
-import { syntaxProblem } from '../json/syntax.js';
-import { compact, elements, members } from '../json/text.js';
-import { parsePathList, pointerOf } from './paths.js';
+import { fromRelaxedJson } from '../../encoding/text/relaxed-json.ts';
+import { syntaxProblem } from '../json/syntax.ts';
+import { compact, elements, members } from '../json/text.ts';
+import { parsePathList, pointerOf } from './paths.ts';
 
 export type Mode = 'find' | 'aggregate';
 

@@ -1,15 +1,15 @@
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { ApiError } from '../api/request.js';
-import { followIndexes } from '../indexes/current-indexes.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { addressOf, go, route, type Route } from '../state/address.js';
-import { PlanCard } from './plan-card.js';
-import { QueryBar } from './query-bar.js';
-import { formOf, parametersOf, formProblemOf, type FormProblem, type QueryForm } from './query-form.js';
-import { ResultsView } from './results.js';
-import { useRun } from './use-run.js';
+import { ApiError } from '../api/request.ts';
+import { followIndexes } from '../indexes/current-indexes.ts';
+import { shortcuts } from '../parts/shortcuts.ts';
+import { addressOf, go, route, type Route } from '../state/address.ts';
+import { PlanCard } from './plan-card.tsx';
+import { QueryBar } from './query-bar.tsx';
+import { formOf, parametersOf, formProblemOf, type FormProblem, type QueryForm } from './query-form.ts';
+import { ResultsView } from './results.tsx';
+import { useRun } from './use-run.ts';
 
 /** The address has the query that runs, if it has a prefix. The bar has a draft until the user runs it. */
 export function QueryView(): JSX.Element {

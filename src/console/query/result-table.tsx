@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { Icon } from '../parts/icons.js';
-import { useRowsInSight } from '../parts/rows-in-sight.js';
-import { cellOf, type ColumnShape } from './cells.js';
-import type { Direction } from './paths.js';
+import { Icon } from '../parts/icons.tsx';
+import { useRowsInSight } from '../parts/rows-in-sight.ts';
+import { cellOf, type ColumnShape } from './cells.ts';
+import type { Direction } from './paths.ts';
 
 export interface Column extends ColumnShape {
   readonly id: string;

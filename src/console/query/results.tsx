@@ -1,13 +1,13 @@
 import type { JSX } from 'preact';
-import { ApiError } from '../api/request.js';
-import { Button } from '../parts/button.js';
-import { Empty, Failure, Loading } from '../parts/states.js';
-import { count } from '../parts/text.js';
-import { ChangeMatches } from './change-matches.js';
-import { GroupTableView } from './group-table.js';
-import { ItemTable } from './item-table.js';
-import { MAX_TIMEOUT_SECONDS, type QueryForm } from './query-form.js';
-import type { Answer, QueryControls } from './use-run.js';
+import { ApiError } from '../api/request.ts';
+import { Button } from '../parts/button.tsx';
+import { Empty, Failure, Loading } from '../parts/states.tsx';
+import { count } from '../parts/text.ts';
+import { ChangeMatches } from './change-matches.tsx';
+import { GroupTableView } from './group-table.tsx';
+import { ItemTable } from './item-table.tsx';
+import { MAX_TIMEOUT_SECONDS, type QueryForm } from './query-form.ts';
+import type { Answer, QueryControls } from './use-run.ts';
 
 interface ResultsViewProps {
   readonly form: QueryForm;

@@ -1,6 +1,6 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { readGroups, findItems, type Groups, type ItemPage } from '../api/queries.js';
-import { requestOf, type QueryForm } from './query-form.js';
+import { readGroups, findItems, type Groups, type ItemPage } from '../api/queries.ts';
+import { requestOf, type QueryForm } from './query-form.ts';
 
 export type Answer = (ItemPage | Groups) & {
   /** What was asked. */

@@ -1,5 +1,5 @@
-import { readSchemas, type PrefixSchema } from '../api/schemas.js';
-import { poller } from '../state/poll.js';
+import { readSchemas, type PrefixSchema } from '../api/schemas.ts';
+import { poller } from '../state/poll.ts';
 
 /** Schemas change seldom, and can have a megabyte together. */
 const EVERY_MS = 15_000;

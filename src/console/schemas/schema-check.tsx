@@ -1,14 +1,14 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { SchemaReport } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { send } from '../api/request.js';
-import { violationText } from '../api/schemas.js';
-import { Button } from '../parts/button.js';
-import { Failure } from '../parts/states.js';
-import { count, visible } from '../parts/text.js';
-import { addressOf } from '../state/address.js';
-import { useMissingRight } from '../state/session.js';
+import type { SchemaReport } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { send } from '../api/request.ts';
+import { violationText } from '../api/schemas.ts';
+import { Button } from '../parts/button.tsx';
+import { Failure } from '../parts/states.tsx';
+import { count, visible } from '../parts/text.ts';
+import { addressOf } from '../state/address.ts';
+import { useMissingRight } from '../state/session.ts';
 
 interface SchemaCheckProps {
   readonly prefix: string;

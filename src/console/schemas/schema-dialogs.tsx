@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SchemaChange, SchemaMode } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { sendIfUnchanged } from '../api/conditional-change.js';
-import type { PrefixSchema } from '../api/schemas.js';
-import { deleteSchemaSnippets, setSchemaSnippets } from '../code/admin-snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { Select } from '../parts/fields.js';
-import { count, visible } from '../parts/text.js';
-import { showToast } from '../parts/toasts.js';
-import { changeIfStillAt, route } from '../state/address.js';
-import { currentSchemas, readSchemasAgain } from './current-schemas.js';
+import type { SchemaChange, SchemaMode } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { sendIfUnchanged } from '../api/conditional-change.ts';
+import type { PrefixSchema } from '../api/schemas.ts';
+import { deleteSchemaSnippets, setSchemaSnippets } from '../code/admin-snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Select } from '../parts/fields.tsx';
+import { count, visible } from '../parts/text.ts';
+import { showToast } from '../parts/toasts.tsx';
+import { changeIfStillAt, route } from '../state/address.ts';
+import { currentSchemas, readSchemasAgain } from './current-schemas.ts';
 
 const MODES: Readonly<Record<SchemaMode, string>> = {
   enforce: 'enforce: refuse values that do not fit',

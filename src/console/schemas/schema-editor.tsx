@@ -1,33 +1,33 @@
 import { signal, useComputed } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { SchemaMode } from '../../client/management/bodies.js';
-import type { PrefixSchema } from '../api/schemas.js';
+import type { SchemaMode } from '../../client/management/bodies.ts';
+import type { PrefixSchema } from '../api/schemas.ts';
 import {
   checkSchemaSnippets,
   deleteSchemaSnippets,
   getSchemaSnippets,
   setSchemaSnippets,
   typesCommand,
-} from '../code/admin-snippets.js';
-import { Code } from '../code/code-block.js';
-import { CodeButton, type Action } from '../code/code-button.js';
-import { Conflict } from '../json/conflict.js';
-import { Editor } from '../json/editor.js';
-import { syntaxProblem } from '../json/syntax.js';
-import { indented } from '../json/text.js';
-import { Button } from '../parts/button.js';
-import { Card } from '../parts/card.js';
-import { Icon } from '../parts/icons.js';
-import { shortcuts } from '../parts/shortcuts.js';
-import { Failure } from '../parts/states.js';
-import { visible } from '../parts/text.js';
-import { addressOf, go } from '../state/address.js';
-import { useBlocked } from '../state/session.js';
-import { currentSchemas, schemasError } from './current-schemas.js';
-import { SchemaCheck } from './schema-check.js';
-import { DeleteSchemaDialog, SetSchemaDialog } from './schema-dialogs.js';
-import { SchemaLabels } from './schema-mark.js';
+} from '../code/admin-snippets.ts';
+import { Code } from '../code/code-block.tsx';
+import { CodeButton, type Action } from '../code/code-button.tsx';
+import { Conflict } from '../json/conflict.tsx';
+import { Editor } from '../json/editor.tsx';
+import { syntaxProblem } from '../json/syntax.ts';
+import { indented } from '../json/text.ts';
+import { Button } from '../parts/button.tsx';
+import { Card } from '../parts/card.tsx';
+import { Icon } from '../parts/icons.tsx';
+import { shortcuts } from '../parts/shortcuts.ts';
+import { Failure } from '../parts/states.tsx';
+import { visible } from '../parts/text.ts';
+import { addressOf, go } from '../state/address.ts';
+import { useBlocked } from '../state/session.ts';
+import { currentSchemas, schemasError } from './current-schemas.ts';
+import { SchemaCheck } from './schema-check.tsx';
+import { DeleteSchemaDialog, SetSchemaDialog } from './schema-dialogs.tsx';
+import { SchemaLabels } from './schema-mark.tsx';
 
 export const FIRST_TEXT = '{\n  "type": "object",\n  "required": [],\n  "properties": {}\n}';
 

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
-import type { PrefixSchema } from '../api/schemas.js';
-import { visible } from '../parts/text.js';
-import { addressOf } from '../state/address.js';
-import { schemaForKey } from './current-schemas.js';
+import type { PrefixSchema } from '../api/schemas.ts';
+import { visible } from '../parts/text.ts';
+import { addressOf } from '../state/address.ts';
+import { schemaForKey } from './current-schemas.ts';
 
 /** The tree shows this mark beside a key or a group that a schema checks. */
 export function SchemaMark({ name }: { readonly name: string }): JSX.Element | null {

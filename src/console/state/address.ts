@@ -1,5 +1,5 @@
 import { computed, signal } from '@preact/signals';
-import type { QueryParameters } from '../query/query-form.js';
+import type { QueryParameters } from '../query/query-form.ts';
 
 const VIEWS = [
   'data',

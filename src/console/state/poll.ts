@@ -1,8 +1,8 @@
 import { signal } from '@preact/signals';
 import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
-import type { List } from '../../client/management/bodies.js';
-import type { Call } from '../../client/management/calls.js';
-import { isMissingRight, send, untilSilent } from '../api/request.js';
+import type { List } from '../../client/management/bodies.ts';
+import type { Call } from '../../client/management/calls.ts';
+import { isMissingRight, send, untilSilent } from '../api/request.ts';
 
 type Read<T> = (signal: AbortSignal) => Promise<T>;
 

@@ -1,10 +1,10 @@
 import { computed, signal } from '@preact/signals';
-import type { Session, SessionRule } from '../../client/management/bodies.js';
-import * as calls from '../../client/management/calls.js';
-import { mirroredPrefixes } from '../api/mirror.js';
-import { ApiError, isLoginNeeded, send } from '../api/request.js';
-import { useLoaded } from './poll.js';
-import { settings } from './settings.js';
+import type { Session, SessionRule } from '../../client/management/bodies.ts';
+import * as calls from '../../client/management/calls.ts';
+import { mirroredPrefixes } from '../api/mirror.ts';
+import { ApiError, isLoginNeeded, send } from '../api/request.ts';
+import { useLoaded } from './poll.ts';
+import { settings } from './settings.ts';
 
 export type Right = 'read' | 'write' | 'metrics' | 'backup' | 'feeds' | 'admin';
 

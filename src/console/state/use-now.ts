@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { clusterNow } from '../api/cluster-time.js';
+import { clusterNow } from '../api/cluster-time.ts';
 
 /** The cluster's time, once a second. */
 export function useNow(): number {

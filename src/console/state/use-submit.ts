@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
-import { showError } from '../parts/toasts.js';
-import { useIsMounted } from './use-is-mounted.js';
+import { showError } from '../parts/toasts.tsx';
+import { useIsMounted } from './use-is-mounted.ts';
 
 /**
  * Runs the action of a form. After a success the form stays busy, because it is about to close.

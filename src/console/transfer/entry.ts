@@ -1,7 +1,7 @@
-import { needsJsonBody } from '../api/json-body.js';
-import { syntaxProblem } from '../json/syntax.js';
-import { exactText } from '../json/text.js';
-import { FileError } from './file-text.js';
+import { needsJsonBody } from '../api/json-body.ts';
+import { syntaxProblem } from '../json/syntax.ts';
+import { exactText } from '../json/text.ts';
+import { FileError } from './file-text.ts';
 
 /** One key of a file. */
 export interface Entry {

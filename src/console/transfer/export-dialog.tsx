@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
-import { timeMsOf } from '../api/cluster-time.js';
-import { countKeys, readQuery } from '../api/keys.js';
-import { exportSnippets } from '../code/snippets.js';
-import { Confirm } from '../parts/confirm.js';
-import { Failure } from '../parts/states.js';
-import { clockTime, count } from '../parts/text.js';
-import { useLoaded } from '../state/poll.js';
+import { timeMsOf } from '../api/cluster-time.ts';
+import { countKeys, readQuery } from '../api/keys.ts';
+import { exportSnippets } from '../code/snippets.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Failure } from '../parts/states.tsx';
+import { clockTime, count } from '../parts/text.ts';
+import { useLoaded } from '../state/poll.ts';
 
 interface ExportDialogProps {
   readonly prefix: string;

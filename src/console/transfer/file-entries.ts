@@ -4,12 +4,12 @@
 //   {"a": 1, "b": 2}
 // The first and the last one both begin with an object. Its first members decide.
 
-import { isEscaped, unescapedText } from '../../encoding/import/escaped-json.js';
-import { END, OPEN_BRACE, OPEN_BRACKET } from '../../encoding/import/json-splitter.js';
-import { members } from '../json/text.js';
-import { entryOf, OTHER_FORMATS, remedyFor, type Entry, type Members } from './entry.js';
-import { FileError } from './file-text.js';
-import { JsonReader } from './json-reader.js';
+import { isEscaped, unescapedText } from '../../encoding/import/escaped-json.ts';
+import { END, OPEN_BRACE, OPEN_BRACKET } from '../../encoding/import/json-splitter.ts';
+import { members } from '../json/text.ts';
+import { entryOf, OTHER_FORMATS, remedyFor, type Entry, type Members } from './entry.ts';
+import { FileError } from './file-text.ts';
+import { JsonReader } from './json-reader.ts';
 
 interface Member {
   readonly line: number;

@@ -1,4 +1,4 @@
-import { ChunkDecoder } from '../../encoding/import/text-decoder.js';
+import { ChunkDecoder } from '../../encoding/import/text-decoder.ts';
 
 /** Why a file can't be imported. */
 export class FileError extends Error {

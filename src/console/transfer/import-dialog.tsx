@@ -1,17 +1,17 @@
 import type { JSX, TargetedEvent } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { clusterNow } from '../api/cluster-time.js';
-import { ApiError } from '../api/request.js';
-import { isUnknownOutcome } from '../api/write-once.js';
-import { Confirm } from '../parts/confirm.js';
-import { Failure } from '../parts/states.js';
-import { count, visible } from '../parts/text.js';
-import { showToast } from '../parts/toasts.js';
-import { useBlocked } from '../state/session.js';
-import { FileError, MAX_FILE_BYTES } from './file-text.js';
-import { ConsoleLocks } from './import-locks.js';
-import { planImport, type ImportPlan } from './import-plan.js';
-import { ImportWriter } from './import-writer.js';
+import { clusterNow } from '../api/cluster-time.ts';
+import { ApiError } from '../api/request.ts';
+import { isUnknownOutcome } from '../api/write-once.ts';
+import { Confirm } from '../parts/confirm.tsx';
+import { Failure } from '../parts/states.tsx';
+import { count, visible } from '../parts/text.ts';
+import { showToast } from '../parts/toasts.tsx';
+import { useBlocked } from '../state/session.ts';
+import { FileError, MAX_FILE_BYTES } from './file-text.ts';
+import { ConsoleLocks } from './import-locks.ts';
+import { planImport, type ImportPlan } from './import-plan.ts';
+import { ImportWriter } from './import-writer.ts';
 
 interface ImportDialogProps {
   readonly prefix: string;

@@ -1,7 +1,7 @@
 // An import skips each line whose key is a lock in the file, or in the cluster (rule imports-leave-locks).
 
-import type { EtcdLeaseKeysJson } from '../../base/etcd-json.js';
-import { listEtcdLeaseKeys } from '../../client/management/calls.js';
+import type { EtcdLeaseKeysJson } from '../../base/etcd-json.ts';
+import { listEtcdLeaseKeys } from '../../client/management/calls.ts';
 import {
   FileLocks,
   isClientLock,
@@ -10,11 +10,11 @@ import {
   Leases,
   lockKindOf,
   type Verdict,
-} from '../../encoding/import/lock-names.js';
-import { readKey, readRange } from '../api/keys.js';
-import { ApiError, send } from '../api/request.js';
-import type { Entry } from './entry.js';
-import type { Locks } from './import-plan.js';
+} from '../../encoding/import/lock-names.ts';
+import { readKey, readRange } from '../api/keys.ts';
+import { ApiError, send } from '../api/request.ts';
+import type { Entry } from './entry.ts';
+import type { Locks } from './import-plan.ts';
 
 /** Any lease may hold a key such as `/locks/a`, and each lease costs a request. */
 const MAX_LISTED_LEASES = 16;

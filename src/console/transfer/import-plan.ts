@@ -1,11 +1,11 @@
 // An import reads its file twice. The first pass checks all of it and tells what would be written,
 // so a file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
 
-import type { Verdict } from '../../encoding/import/lock-names.js';
-import { reservedKind } from '../../encoding/import/reserved-keys.js';
-import { hasExtendedJson, onlyByCommand, type Entry } from './entry.js';
-import { fileEntries } from './file-entries.js';
-import { FileError, fileText } from './file-text.js';
+import type { Verdict } from '../../encoding/import/lock-names.ts';
+import { reservedKind } from '../../encoding/import/reserved-keys.ts';
+import { hasExtendedJson, onlyByCommand, type Entry } from './entry.ts';
+import { fileEntries } from './file-entries.ts';
+import { FileError, fileText } from './file-text.ts';
 
 /** An import writes only keys with this prefix. */
 export interface Destination {

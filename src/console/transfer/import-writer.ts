@@ -1,13 +1,13 @@
-import { reservedKind } from '../../encoding/import/reserved-keys.js';
-import { clusterNow } from '../api/cluster-time.js';
-import { deleteKey, writeKey } from '../api/keys.js';
-import { ApiError, requestJson } from '../api/request.js';
-import { writeOnce, type Retries } from '../api/write-once.js';
-import type { Entry } from './entry.js';
-import { fileEntries } from './file-entries.js';
-import { fileText } from './file-text.js';
-import { ConsoleLocks } from './import-locks.js';
-import { fitsBatch, isExpiredEntry, withTargetKey, type Destination } from './import-plan.js';
+import { reservedKind } from '../../encoding/import/reserved-keys.ts';
+import { clusterNow } from '../api/cluster-time.ts';
+import { deleteKey, writeKey } from '../api/keys.ts';
+import { ApiError, requestJson } from '../api/request.ts';
+import { writeOnce, type Retries } from '../api/write-once.ts';
+import type { Entry } from './entry.ts';
+import { fileEntries } from './file-entries.ts';
+import { fileText } from './file-text.ts';
+import { ConsoleLocks } from './import-locks.ts';
+import { fitsBatch, isExpiredEntry, withTargetKey, type Destination } from './import-plan.ts';
 
 const CHUNK_KEYS = 1_000;
 const CHUNK_LENGTH = 1 << 20;

@@ -1,7 +1,7 @@
-import { JsonSplitter, MAX_JSON_PIECE_BYTES, type Piece } from '../../encoding/import/json-splitter.js';
-import { concat } from '../../encoding/import/text-decoder.js';
-import { syntaxProblem, type SyntaxProblem } from '../json/syntax.js';
-import { FileError } from './file-text.js';
+import { JsonSplitter, MAX_JSON_PIECE_BYTES, type Piece } from '../../encoding/import/json-splitter.ts';
+import { concat } from '../../encoding/import/text-decoder.ts';
+import { syntaxProblem, type SyntaxProblem } from '../json/syntax.ts';
+import { FileError } from './file-text.ts';
 
 const UTF_8 = new TextDecoder('utf-8', { ignoreBOM: true });
 

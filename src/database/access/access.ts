@@ -3,17 +3,17 @@
 // users, roles and tokens are one cluster setting. The leader of the meta group checks the caller's
 // right again and stores a change by compare-and-swap. A barrier then waits until all nodes have
 // applied it. authenticator.ts enforces the setting, and freshness.ts bounds how stale it can be.
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
-import { Semaphore } from '../../base/semaphore.js';
-import { revisionToMs } from '../../base/times.js';
-import type { Timer } from '../../ports/clock.js';
-import { barrier } from '../../replication/cluster/barrier.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { everyOnMetaLeader } from '../../replication/cluster/jobs.js';
-import { RpcEndpoint, withLeader } from '../../replication/cluster/leader-rpc.js';
-import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
-import type { SyncDisk } from '../../ports/disk.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { principalOf, rolesField, userField, type Principal } from '../../base/principal.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import { revisionToMs } from '../../base/times.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { barrier } from '../../replication/cluster/barrier.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { everyOnMetaLeader } from '../../replication/cluster/jobs.ts';
+import { RpcEndpoint, withLeader } from '../../replication/cluster/leader-rpc.ts';
+import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
 import {
   AUTH_CONFIG,
   changed,
@@ -22,11 +22,11 @@ import {
   type AccessChange,
   type AuthConfig,
   type SigningKey,
-} from './auth-config.js';
-import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
-import { AccessFreshness } from './freshness.js';
-import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
-import { UsersMark } from './users-mark.js';
+} from './auth-config.ts';
+import { Authenticator, type AuthenticatorOptions } from './authenticator.ts';
+import { AccessFreshness } from './freshness.ts';
+import { ACCESS, type AccessResponse, type AccessRequest } from './requests.ts';
+import { UsersMark } from './users-mark.ts';
 
 /** By default no client needs a token, until the cluster turns authentication on. */
 export interface AccessConfig extends Partial<

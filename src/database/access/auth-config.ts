@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
-import { Grants } from './grants.js';
-import { ADMIN_ROLE, type Role } from '../../base/roles.js';
+import { CairnError } from '../../base/errors.ts';
+import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.ts';
+import { Grants } from './grants.ts';
+import { ADMIN_ROLE, type Role } from '../../base/roles.ts';
 
 export interface User {
   readonly name: string;

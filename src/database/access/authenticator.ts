@@ -2,14 +2,14 @@
 // node. So this class answers from memory. It verifies a JWT once and caches the identity by the
 // token's text, or takes the user from an mTLS certificate. The grants of the user's roles (RBAC)
 // are cached until the setting changes. If the setting may be stale, it fails closed.
-import { CairnError } from '../../base/errors.js';
-import { rolesField, userField, type Principal } from '../../base/principal.js';
-import type { Clock } from '../../ports/clock.js';
-import { LISTED, type AuthConfig, type User } from './auth-config.js';
-import { externalUser, type ExternalIssuer } from './external-issuer.js';
-import { Grants } from './grants.js';
-import { Identity, type IdentitySource, type Proof } from './identity.js';
-import type { FollowedWatch } from './guarded-service.js';
+import { CairnError } from '../../base/errors.ts';
+import { rolesField, userField, type Principal } from '../../base/principal.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { LISTED, type AuthConfig, type User } from './auth-config.ts';
+import { externalUser, type ExternalIssuer } from './external-issuer.ts';
+import { Grants } from './grants.ts';
+import { Identity, type IdentitySource, type Proof } from './identity.ts';
+import type { FollowedWatch } from './guarded-service.ts';
 import {
   ed25519Keys,
   ed25519PublicKey,
@@ -20,10 +20,10 @@ import {
   signerOf,
   signToken,
   type Ed25519Keys,
-} from './jwt.js';
-import { Stranger } from './stranger.js';
-import { TokensInUse } from './tokens-in-use.js';
-import type { VerifyingKey } from '../../encoding/codec/jwks.js';
+} from './jwt.ts';
+import { Stranger } from './stranger.ts';
+import { TokensInUse } from './tokens-in-use.ts';
+import type { VerifyingKey } from '../../encoding/codec/jwks.ts';
 
 export interface AuthenticatorOptions {
   readonly clusterId: string;

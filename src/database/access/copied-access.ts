@@ -3,8 +3,8 @@
 //
 // A standby signs logins with its own key, which other mirrors learn when the standby is promoted. No private key ever
 // leaves the cluster that created it, and tokens remain valid across any number of promotions.
-import type { AuthConfig, SigningKey, TrustedKey, User } from './auth-config.js';
-import { ed25519Keys, issuerOf, publicKeyText } from './jwt.js';
+import type { AuthConfig, SigningKey, TrustedKey, User } from './auth-config.ts';
+import { ed25519Keys, issuerOf, publicKeyText } from './jwt.ts';
 
 /** The users and roles that a source sends to its mirrors. `trusted` includes the source's own public keys. */
 export interface CopiedAccess extends Required<Omit<AuthConfig, 'keys'>> {

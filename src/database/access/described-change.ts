@@ -1,4 +1,4 @@
-import type { AccessChange } from './auth-config.js';
+import type { AccessChange } from './auth-config.ts';
 
 /** A change without its secrets, for logging. */
 export type DescribedChange = Readonly<Record<string, unknown>> & { readonly change: string };

@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { FOREIGN_USER_NAME } from './auth-config.js';
-import type { Proof } from './identity.js';
-import { claimText, refusedToken, signerOf, type Claims, type Token } from './jwt.js';
-import type { VerifyingKey } from '../../encoding/codec/jwks.js';
+import { CairnError } from '../../base/errors.ts';
+import { FOREIGN_USER_NAME } from './auth-config.ts';
+import type { Proof } from './identity.ts';
+import { claimText, refusedToken, signerOf, type Claims, type Token } from './jwt.ts';
+import type { VerifyingKey } from '../../encoding/codec/jwks.ts';
 
 /** Who else may sign tokens: an identity provider of the operator. */
 export interface ExternalIssuer {

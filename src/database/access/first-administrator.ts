@@ -2,12 +2,12 @@
 // administrator instead. Every node with the option tries, because the leader may lack the option. The change fails if
 // any user exists, so only one node succeeds, and no password is ever reset.
 
-import type { Timer } from '../../ports/clock.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { everyWhenIdle } from '../../replication/cluster/jobs.js';
-import type { Access } from './access.js';
-import type { AccessChange } from './auth-config.js';
-import type { Logins } from './logins.js';
+import type { Timer } from '../../ports/clock.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { everyWhenIdle } from '../../replication/cluster/jobs.ts';
+import type { Access } from './access.ts';
+import type { AccessChange } from './auth-config.ts';
+import type { Logins } from './logins.ts';
 
 const POLL_INTERVAL_MS = 250;
 

@@ -2,14 +2,14 @@
 // accept a revoked token for ever. So the copy is a lease with bounded staleness: a linearizable
 // read of the setting renews it, and after `--auth-max-age` without one the node refuses requests
 // (rule rights-have-bounded-staleness).
-import { CairnError } from '../../base/errors.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Setting } from '../../replication/cluster/settings.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { Timer } from '../../ports/clock.js';
-import type { AuthConfig } from './auth-config.js';
-import type { Authenticator } from './authenticator.js';
-import { ACCESS } from './requests.js';
+import { CairnError } from '../../base/errors.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Setting } from '../../replication/cluster/settings.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { AuthConfig } from './auth-config.ts';
+import type { Authenticator } from './authenticator.ts';
+import { ACCESS } from './requests.ts';
 
 export interface AccessFreshnessOptions extends Pick<ClusterContext, 'clock' | 'others' | 'ask'> {
   readonly setting: Pick<Setting<AuthConfig>, 'latest'>;

@@ -1,8 +1,8 @@
-import { compareBytes, compareRanges } from '../../base/bytes.js';
-import { disjoint, type KeyRange } from '../../base/key-ranges.js';
-import { RateLimit } from './rate-limits.js';
-import { rangeOfRule } from './rule-ranges.js';
-import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
+import { compareBytes, compareRanges } from '../../base/bytes.ts';
+import { disjoint, type KeyRange } from '../../base/key-ranges.ts';
+import { RateLimit } from './rate-limits.ts';
+import { rangeOfRule } from './rule-ranges.ts';
+import type { ClusterRight, KeyRight, Role } from '../../base/roles.ts';
 
 /** All that the roles of a user allow together. */
 export class Grants {

@@ -5,17 +5,17 @@
 // A read is checked again when it has its result, which covers every wait within the service. A write cannot be taken
 // back, so it carries its `sender`, whose rights are checked again after each wait.
 
-import { CairnError } from '../../base/errors.js';
-import { prefixRange, type KeyRange } from '../../base/key-ranges.js';
-import type { Principal } from '../../base/principal.js';
-import type { VersionView, StoredVersion } from '../../encoding/codec/versions.js';
-import type { Command, Done, Sender } from '../commands/command.js';
-import type { Key } from '../commands/key.js';
-import { isReadOnly, TXN_SPEC } from '../commands/txn.js';
-import type { AnyRequest } from '../../encoding/json/query/request.js';
-import { firstProblem } from '../commands/write-limits.js';
-import type { QueryOptions } from '../queries/query-options.js';
-import type { NodeStatus, Readiness, Service } from '../service/service.js';
+import { CairnError } from '../../base/errors.ts';
+import { prefixRange, type KeyRange } from '../../base/key-ranges.ts';
+import type { Principal } from '../../base/principal.ts';
+import type { VersionView, StoredVersion } from '../../encoding/codec/versions.ts';
+import type { Command, Done, Sender } from '../commands/command.ts';
+import type { Key } from '../commands/key.ts';
+import { isReadOnly, TXN_SPEC } from '../commands/txn.ts';
+import type { AnyRequest } from '../../encoding/json/query/request.ts';
+import { firstProblem } from '../commands/write-limits.ts';
+import type { QueryOptions } from '../queries/query-options.ts';
+import type { NodeStatus, Readiness, Service } from '../service/service.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -26,9 +26,9 @@ import type {
   TryOptions,
   VersionsOptions,
   VersionsPage,
-} from '../reads/scan.js';
-import type { Watch } from '../watch/watch.js';
-import type { WatchOptions } from '../watch/watches.js';
+} from '../reads/scan.ts';
+import type { Watch } from '../watch/watch.ts';
+import type { WatchOptions } from '../watch/watches.ts';
 
 export interface FollowedWatch {
   readonly watch: Pick<Watch, 'isClosed' | 'end'>;

@@ -1,15 +1,15 @@
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { compareBytes } from '../../base/bytes.js';
-import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { keyInQuotes, rangeText } from '../../base/key-text.js';
-import { principalOf, type Principal } from '../../base/principal.js';
-import { specOf } from '../commands/command-table.js';
-import type { Command } from '../commands/command.js';
-import type { Service } from '../service/service.js';
-import type { Grants } from './grants.js';
-import { GuardedService, type FollowedWatch } from './guarded-service.js';
-import type { RateLimit } from './rate-limits.js';
-import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { compareBytes } from '../../base/bytes.ts';
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.ts';
+import { keyInQuotes, rangeText } from '../../base/key-text.ts';
+import { principalOf, type Principal } from '../../base/principal.ts';
+import { specOf } from '../commands/command-table.ts';
+import type { Command } from '../commands/command.ts';
+import type { Service } from '../service/service.ts';
+import type { Grants } from './grants.ts';
+import { GuardedService, type FollowedWatch } from './guarded-service.ts';
+import type { RateLimit } from './rate-limits.ts';
+import type { ClusterRight, KeyRight, Role } from '../../base/roles.ts';
 
 const EXPIRED = new CairnError('unauthenticated', 'the token or certificate has expired; log in with a new one');
 /** An identity reports its use at most this often. */

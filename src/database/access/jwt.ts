@@ -1,7 +1,7 @@
 import { createPrivateKey, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
-import { CairnError } from '../../base/errors.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import type { SignatureAlgorithm, VerifyingKey } from '../../encoding/codec/jwks.js';
+import { CairnError } from '../../base/errors.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import type { SignatureAlgorithm, VerifyingKey } from '../../encoding/codec/jwks.ts';
 
 /** What a token says (RFC 7519), as far as Cairn reads it. */
 export interface Claims {

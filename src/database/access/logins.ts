@@ -1,12 +1,12 @@
 import { createHmac } from 'node:crypto';
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import { AdmissionQueue, type Caller } from '../../ports/admission-queue.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Passwords } from '../../ports/passwords.js';
-import { Slice } from '../../ports/slice.js';
-import type { QueuePool } from '../../ports/queue-pool.js';
-import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.js';
-import type { Access } from './access.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import { AdmissionQueue, type Caller } from '../../ports/admission-queue.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Passwords } from '../../ports/passwords.ts';
+import { Slice } from '../../ports/slice.ts';
+import type { QueuePool } from '../../ports/queue-pool.ts';
+import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.ts';
+import type { Access } from './access.ts';
 
 export interface Login {
   readonly token: string;

@@ -1,9 +1,9 @@
-import { prefixRange } from '../../base/key-ranges.js';
-import type { CairnError } from '../../base/errors.js';
-import type { PartRequest } from '../../encoding/codec/part-protocol.js';
-import { firstProblem } from '../commands/write-limits.js';
-import type { StepRequest } from '../queries/step-rpc.js';
-import type { Authenticator } from './authenticator.js';
+import { prefixRange } from '../../base/key-ranges.ts';
+import type { CairnError } from '../../base/errors.ts';
+import type { PartRequest } from '../../encoding/codec/part-protocol.ts';
+import { firstProblem } from '../commands/write-limits.ts';
+import type { StepRequest } from '../queries/step-rpc.ts';
+import type { Authenticator } from './authenticator.ts';
 
 /**
  * Checks the rights of the user for whom another node reads. That node has checked them too, but may have

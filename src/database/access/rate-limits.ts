@@ -1,4 +1,4 @@
-import { invalidRequest, CairnError } from '../../base/errors.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60 };
 /** Clients send several requests at a time, also where the limit is low. */

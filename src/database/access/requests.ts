@@ -1,7 +1,7 @@
-import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
-import type { AccessChange } from './auth-config.js';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
+import type { AccessChange } from './auth-config.ts';
 
 /** What nodes ask each other about users and rights. It is JSON, as it is rare. */
 export type AccessRequest =

@@ -1,9 +1,9 @@
 // Translates between the rules of a role and key ranges.
 
 import { isUtf8 } from 'node:buffer';
-import { compareBytes } from '../../base/bytes.js';
-import { immediateSuccessor, prefixRange, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { decodeBound, type KeyRight, type KeyRule } from '../../base/roles.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { immediateSuccessor, prefixRange, successorOfPrefix, type KeyRange } from '../../base/key-ranges.ts';
+import { decodeBound, type KeyRight, type KeyRule } from '../../base/roles.ts';
 
 export function rangeOfRule(rule: KeyRule): KeyRange {
   if ('start' in rule) return { startKey: decodeBound(rule.start), endKey: decodeBound(rule.end) };

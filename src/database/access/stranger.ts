@@ -1,6 +1,6 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Service } from '../service/service.js';
-import { GuardedService, type FollowedWatch, type UserRights } from './guarded-service.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Service } from '../service/service.ts';
+import { GuardedService, type FollowedWatch, type UserRights } from './guarded-service.ts';
 
 /** The rights of anonymous clients: all rights, until authentication is turned on. Their requests may outlast that. */
 export class Stranger implements UserRights {

@@ -1,7 +1,7 @@
 // A program stops when its token expires, so a node warns in advance. A warning about an abandoned or replaced token
 // would be a false alarm. So each node remembers in memory when it first and last accepted each listed token, and
 // reports only those in use.
-import { DAY_MS, type ListedToken } from './auth-config.js';
+import { DAY_MS, type ListedToken } from './auth-config.ts';
 
 /** The warning begins at most this long before the expiry. The alert CairnTokenExpiresSoon has the same limit. */
 const MAX_WARNING_MS = 14 * DAY_MS;

@@ -1,6 +1,6 @@
-import type { Logger } from '../../base/logger.js';
-import { readCheckedJson, replaceCheckedJson } from '../../encoding/codec/checked-json.js';
-import type { SyncDisk } from '../../ports/disk.js';
+import type { Logger } from '../../base/logger.ts';
+import { readCheckedJson, replaceCheckedJson } from '../../encoding/codec/checked-json.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
 
 /**
  * A marker file in the data directory, which records that the cluster has users. If the table with the

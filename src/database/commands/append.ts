@@ -2,21 +2,21 @@
 // leader evaluates it. So all keys of its transaction must share a hash tag: the transaction is then one entry of one
 // partition, also after any split, and the numbers follow the order of the entries (rule appends-have-no-gaps).
 
-import { APPENDED_DIGITS, appendedKey } from '../../base/appended-key.js';
-import { decodeText } from '../../base/decode-text.js';
-import { CairnError, invalidRequest } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { keyInQuotes } from '../../base/key-text.js';
-import { hashTagOf, partitionOfRange } from '../../base/placement.js';
-import { safeIntegerOf } from '../../encoding/json/decimal.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import { needsWrite, type OperationFields, type OperationSpec } from './command-spec.js';
-import type { Append, Txn } from './command.js';
-import type { Content } from './content.js';
-import { BY_KEY_BYTES, copyKey, HashedKey, type Key } from './key.js';
-import { PUT_SPEC } from './put.js';
-import { keyLengthProblem, keyProblem } from './write-limits.js';
+import { APPENDED_DIGITS, appendedKey } from '../../base/appended-key.ts';
+import { decodeText } from '../../base/decode-text.ts';
+import { CairnError, invalidRequest } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.ts';
+import { keyInQuotes } from '../../base/key-text.ts';
+import { hashTagOf, partitionOfRange } from '../../base/placement.ts';
+import { safeIntegerOf } from '../../encoding/json/decimal.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import { needsWrite, type OperationFields, type OperationSpec } from './command-spec.ts';
+import type { Append, Txn } from './command.ts';
+import type { Content } from './content.ts';
+import { BY_KEY_BYTES, copyKey, HashedKey, type Key } from './key.ts';
+import { PUT_SPEC } from './put.ts';
+import { keyLengthProblem, keyProblem } from './write-limits.ts';
 
 const NO_APPENDS: readonly Append[] = [];
 

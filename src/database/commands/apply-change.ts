@@ -5,15 +5,15 @@
 // expiry index (expiry-rows.ts) and of the indexes that users define (index-rows.ts). The keys of the
 // etcd keyspace take `applyEtcdChange` instead (etcd/change.ts).
 
-import type { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { ROW_OVERHEAD_BYTES, type RowWriter } from '../../replication/groups/rows.js';
-import { recordExpiresAt } from '../../storage/lsm/record.js';
-import { EXPIRIES, USER_DATA } from '../../storage/lsm/row-key.js';
-import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.js';
-import type { Key } from './key.js';
-import { NOT_HERE, type EtcdUpkeep, type IndexUpkeep, type ValueToStore, type Version } from './state.js';
-import { entryProblem, tooMuchIndexWork } from './write-limits.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import { ROW_OVERHEAD_BYTES, type RowWriter } from '../../replication/groups/rows.ts';
+import { recordExpiresAt } from '../../storage/lsm/record.ts';
+import { EXPIRIES, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { EXPIRY_KEY_BYTES, writeExpiryKey } from './expiry-rows.ts';
+import type { Key } from './key.ts';
+import { NOT_HERE, type EtcdUpkeep, type IndexUpkeep, type ValueToStore, type Version } from './state.ts';
+import { entryProblem, tooMuchIndexWork } from './write-limits.ts';
 
 /**
  * The derived rows of a version that a write replaces: the key of its expiry row, if it has one.

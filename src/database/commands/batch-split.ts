@@ -1,10 +1,10 @@
 // A leader decides whether a batch that exceeds one entry may be split, and service/routing/batch-splitting.ts writes
 // the pieces. This file has what both sides must agree on.
 
-import { CairnError } from '../../base/errors.js';
-import { placementHash } from '../../base/placement.js';
-import type { Batch, BatchOperation, Outcome } from './command.js';
-import { exceedsEntry } from './write-limits.js';
+import { CairnError } from '../../base/errors.ts';
+import { placementHash } from '../../base/placement.ts';
+import type { Batch, BatchOperation, Outcome } from './command.ts';
+import { exceedsEntry } from './write-limits.ts';
 
 /** Operations with the same placement hash are never split apart. */
 export function placementHashOf({ key: { bytes, hash } }: BatchOperation): number {

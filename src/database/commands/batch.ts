@@ -1,22 +1,22 @@
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
 import {
   errorFromWire,
   errorToWire,
   type RequestFields,
   type ResponseFields,
-} from '../../encoding/codec/client-protocol.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.js';
-import type { CommandRoute, CommandSpec } from './command-spec.js';
-import { isNever, type Answer, type Batch, type BatchOperation, type Done, type Outcome, type Put } from './command.js';
-import { endOf } from './content.js';
-import { DELETE_SPEC } from './delete.js';
-import { partsOf, withSender } from './parts.js';
-import { PUT_SPEC } from './put.js';
-import { repeatedKeys } from './repeated-keys.js';
-import { NOT_HERE, type State } from './state.js';
-import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge, type WriteLimits } from './write-limits.js';
+} from '../../encoding/codec/client-protocol.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.ts';
+import type { CommandRoute, CommandSpec } from './command-spec.ts';
+import { isNever, type Answer, type Batch, type BatchOperation, type Done, type Outcome, type Put } from './command.ts';
+import { endOf } from './content.ts';
+import { DELETE_SPEC } from './delete.ts';
+import { partsOf, withSender } from './parts.ts';
+import { PUT_SPEC } from './put.ts';
+import { repeatedKeys } from './repeated-keys.ts';
+import { NOT_HERE, type State } from './state.ts';
+import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge, type WriteLimits } from './write-limits.ts';
 
 type OperationFields = Pick<RequestFields, BatchOperation['kind']>;
 type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>[number];

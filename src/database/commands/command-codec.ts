@@ -1,17 +1,17 @@
 // Commands and their outcomes as messages of proto/client.proto, for forwarding. On the other node
 // server/api/binary/requests.ts checks and decodes the command, as it does for clients.
 
-import { rolesField, userField } from '../../base/principal.js';
-import { requestFrameBytes, writePutFrame, type WriteName } from '../../encoding/codec/client-hot-codec.js';
+import { rolesField, userField } from '../../base/principal.ts';
+import { requestFrameBytes, writePutFrame, type WriteName } from '../../encoding/codec/client-hot-codec.ts';
 import {
   encodeRequestFrame,
   errorFromWire,
   type RequestFields,
   type ResponseFields,
-} from '../../encoding/codec/client-protocol.js';
-import { COMMANDS, specOf } from './command-table.js';
-import type { Answer, Command, Outcome, SessionCall } from './command.js';
-import { isPlainPut } from './put.js';
+} from '../../encoding/codec/client-protocol.ts';
+import { COMMANDS, specOf } from './command-table.ts';
+import type { Answer, Command, Outcome, SessionCall } from './command.ts';
+import { isPlainPut } from './put.ts';
 
 /** The fields of a Request that hold a command and its idempotency key or session. */
 export type CommandFields = Pick<RequestFields, Command['kind'] | 'idempotencyKey' | 'fingerprint' | 'session'>;

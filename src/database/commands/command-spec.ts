@@ -1,13 +1,13 @@
-import type { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Feature } from '../../base/versions.js';
-import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import type { Answer, Command, Done, Outcome, Txn } from './command.js';
-import type { Key } from './key.js';
-import type { NeedsFetch, State } from './state.js';
-import type { WriteLimits } from './write-limits.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Feature } from '../../base/versions.ts';
+import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import type { Answer, Command, Done, Outcome, Txn } from './command.ts';
+import type { Key } from './key.ts';
+import type { NeedsFetch, State } from './state.ts';
+import type { WriteLimits } from './write-limits.ts';
 
 /** What each kind of operation defines, whether it is a command or a part of one. */
 export interface OperationSpec<T, Fields> {

@@ -7,17 +7,17 @@
 // runs it against its latest state and replicates the resulting rows, not the command. So
 // compare-and-swap, patches and schema checks run once, and followers only store rows.
 
-import type { CairnError } from '../../base/errors.js';
-import { BATCH_SPEC } from './batch.js';
-import type { CommandSpec } from './command-spec.js';
-import type { Command } from './command.js';
-import { DELETE_SPEC } from './delete.js';
-import { DELETE_UNCHANGED_SPEC } from './delete-unchanged.js';
-import { ETCD_SPEC } from './etcd/spec.js';
-import { PATCH_SPEC } from './patch.js';
-import { PUT_SPEC } from './put.js';
-import { TXN_SPEC } from './txn.js';
-import type { WriteLimits } from './write-limits.js';
+import type { CairnError } from '../../base/errors.ts';
+import { BATCH_SPEC } from './batch.ts';
+import type { CommandSpec } from './command-spec.ts';
+import type { Command } from './command.ts';
+import { DELETE_SPEC } from './delete.ts';
+import { DELETE_UNCHANGED_SPEC } from './delete-unchanged.ts';
+import { ETCD_SPEC } from './etcd/spec.ts';
+import { PATCH_SPEC } from './patch.ts';
+import { PUT_SPEC } from './put.ts';
+import { TXN_SPEC } from './txn.ts';
+import type { WriteLimits } from './write-limits.ts';
 
 export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } = {
   put: PUT_SPEC,

@@ -1,13 +1,13 @@
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import type { PatchFormat } from '../../encoding/json/parse-patch.js';
-import type { Condition } from './condition.js';
-import type { Key } from './key.js';
-import type { ReadRange } from './state.js';
-import type { Caller } from '../../ports/admission-queue.js';
-import type { ResponseMemory } from '../../ports/response-memory.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import type { PatchFormat } from '../../encoding/json/parse-patch.ts';
+import type { Condition } from './condition.ts';
+import type { Key } from './key.ts';
+import type { ReadRange } from './state.ts';
+import type { Caller } from '../../ports/admission-queue.ts';
+import type { ResponseMemory } from '../../ports/response-memory.ts';
 
 /**
  * A change that a client asks for. HTTP, the binary protocol and requests between nodes all carry

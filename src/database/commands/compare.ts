@@ -1,20 +1,20 @@
-import { invalidRequest, type CairnError } from '../../base/errors.js';
-import { compareNumbers } from '../../encoding/json/decimal.js';
-import { TextValue } from '../../encoding/json/draft.js';
-import { equalValues } from '../../encoding/json/equal.js';
-import { foreignTimeOf, timeOrderOf } from '../../encoding/json/filter/foreign-time.js';
-import { compareStrings } from '../../encoding/json/filter/strings.js';
-import { findValue } from '../../encoding/json/find.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import { parsePointer } from '../../encoding/json/pointer.js';
-import { spend } from '../../encoding/json/work-budget.js';
-import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
-import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
-import { copyValue, type FoundContent } from './content.js';
-import { FILTER_COMPARE } from './filter-compare.js';
-import { copyKey } from './key.js';
-import { RANGE_COMPARE } from './range-compare.js';
-import { keyProblem, pathProblem } from './write-limits.js';
+import { invalidRequest, type CairnError } from '../../base/errors.ts';
+import { compareNumbers } from '../../encoding/json/decimal.ts';
+import { TextValue } from '../../encoding/json/draft.ts';
+import { equalValues } from '../../encoding/json/equal.ts';
+import { foreignTimeOf, timeOrderOf } from '../../encoding/json/filter/foreign-time.ts';
+import { compareStrings } from '../../encoding/json/filter/strings.ts';
+import { findValue } from '../../encoding/json/find.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import { parsePointer } from '../../encoding/json/pointer.ts';
+import { spend } from '../../encoding/json/work-budget.ts';
+import { needsRead, type CompareFields, type OperationSpec } from './command-spec.ts';
+import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.ts';
+import { copyValue, type FoundContent } from './content.ts';
+import { FILTER_COMPARE } from './filter-compare.ts';
+import { copyKey } from './key.ts';
+import { RANGE_COMPARE } from './range-compare.ts';
+import { keyProblem, pathProblem } from './write-limits.ts';
 
 export function compareSpecOf({ target }: Compare): OperationSpec<Compare, CompareFields> {
   if (target === 'filter') return FILTER_COMPARE;

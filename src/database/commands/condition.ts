@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import type { State, Version } from './state.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
+import type { State, Version } from './state.ts';
 
 /** Makes a write a compare-and-swap. All members that are set must hold. */
 export interface Condition {

@@ -5,16 +5,16 @@
 // which it expires (`expiresAt`). A ttl counts from the revision of the write, which a transaction learns only at its
 // commit. So a content keeps the requested form until `expiryOf` converts it.
 
-import { endOfTtlAhead, expiryRevisionAt, NO_STEPS, offsetMsAt, type ClockSteps } from '../../base/clock-steps.js';
-import { CairnError } from '../../base/errors.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
-import { JsonPatch } from '../../encoding/json/json-patch.js';
-import type { ParsedPatch } from '../../encoding/json/parse-patch.js';
-import { Update } from '../../encoding/json/update/update.js';
-import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';
-import type { Expiry, Patch } from './command.js';
-import { payloadOf, type State, type Version } from './state.js';
+import { endOfTtlAhead, expiryRevisionAt, NO_STEPS, offsetMsAt, type ClockSteps } from '../../base/clock-steps.ts';
+import { CairnError } from '../../base/errors.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import { MAX_REVISION } from '../../replication/groups/revision-clock.ts';
+import { JsonPatch } from '../../encoding/json/json-patch.ts';
+import type { ParsedPatch } from '../../encoding/json/parse-patch.ts';
+import { Update } from '../../encoding/json/update/update.ts';
+import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.ts';
+import type { Expiry, Patch } from './command.ts';
+import { payloadOf, type State, type Version } from './state.ts';
 
 /** What a key holds, or what a write puts there. */
 export interface Content {

@@ -2,8 +2,8 @@
 // latest version of the cluster setting. The leader stores the change only if the setting still has that epoch, so the
 // leader needs to know nothing about the condition.
 
-import { CairnError } from '../../base/errors.js';
-import type { Condition } from './condition.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Condition } from './condition.ts';
 
 /** Throws `precondition_failed` unless the condition holds. `version` is undefined if `subject` does not exist. */
 export function requireCondition(condition: Condition | null, subject: string, version: number | undefined): void {

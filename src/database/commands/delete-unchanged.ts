@@ -1,12 +1,12 @@
-import { compareBytes } from '../../base/bytes.js';
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
-import type { CommandRoute, CommandSpec } from './command-spec.js';
-import type { Answer, DeleteUnchanged, Done, Outcome } from './command.js';
-import { copyKey, type Key } from './key.js';
-import { partsOf, withSender } from './parts.js';
-import { NOT_HERE } from './state.js';
-import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-limits.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.ts';
+import type { CommandRoute, CommandSpec } from './command-spec.ts';
+import type { Answer, DeleteUnchanged, Done, Outcome } from './command.ts';
+import { copyKey, type Key } from './key.ts';
+import { partsOf, withSender } from './parts.ts';
+import { NOT_HERE } from './state.ts';
+import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-limits.ts';
 
 export const DELETE_UNCHANGED_SPEC: CommandSpec<DeleteUnchanged> = {
   isLong: false,

@@ -1,12 +1,12 @@
-import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import { applyChange, staleRowsOf } from './apply-change.js';
-import { needsReadAndWrite, needsWrite, ONE_KEY, type CommandSpec } from './command-spec.js';
-import type { Delete } from './command.js';
-import { conditionFields } from './condition.js';
-import { conditionFailure, hasFilter } from './filter-condition.js';
-import { copyKey } from './key.js';
-import { NOT_HERE } from './state.js';
-import { keyProblem } from './write-limits.js';
+import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
+import { applyChange, staleRowsOf } from './apply-change.ts';
+import { needsReadAndWrite, needsWrite, ONE_KEY, type CommandSpec } from './command-spec.ts';
+import type { Delete } from './command.ts';
+import { conditionFields } from './condition.ts';
+import { conditionFailure, hasFilter } from './filter-condition.ts';
+import { copyKey } from './key.ts';
+import { NOT_HERE } from './state.ts';
+import { keyProblem } from './write-limits.ts';
 
 export const DELETE_SPEC: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
   ...ONE_KEY,

@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { partitionLimitFactor } from '../../base/placement.js';
-import type { TxnOperation } from './command.js';
-import type { OperationResult } from './content.js';
-import { WorkBudget } from '../../encoding/json/work-budget.js';
+import { CairnError } from '../../base/errors.ts';
+import { partitionLimitFactor } from '../../base/placement.ts';
+import type { TxnOperation } from './command.ts';
+import type { OperationResult } from './content.ts';
+import { WorkBudget } from '../../encoding/json/work-budget.ts';
 
 /** The limit of the values that a transaction reads. It bounds the answer. */
 export const MAX_READ_BYTES = 16 << 20;

@@ -1,15 +1,15 @@
-import { compareBytes } from '../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { contains } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { numberedRangeOf } from './append.js';
-import type { Outcome, Txn } from './command.js';
-import type { WriteLimits } from './write-limits.js';
-import { comparedRanges } from './range-compare.js';
-import { NOT_HERE, type NeedsFetch, type State } from './state.js';
-import { answerOf, txnAnswer, TxnView } from './txn-view.js';
-import type { OperationResult } from './content.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { contains } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { numberedRangeOf } from './append.ts';
+import type { Outcome, Txn } from './command.ts';
+import type { WriteLimits } from './write-limits.ts';
+import { comparedRanges } from './range-compare.ts';
+import { NOT_HERE, type NeedsFetch, type State } from './state.ts';
+import { answerOf, txnAnswer, TxnView } from './txn-view.ts';
+import type { OperationResult } from './content.ts';
 
 /** Evaluates a transaction whose keys are all in this partition. */
 export function evaluateTxn(

@@ -1,7 +1,7 @@
-import type { Revision } from '../../base/times.js';
-import { crc32c } from '../../encoding/codec/crc32c.js';
-import { readSpace, writeSpace } from '../../storage/lsm/row-key.js';
-import type { Key } from './key.js';
+import type { Revision } from '../../base/times.ts';
+import { crc32c } from '../../encoding/codec/crc32c.ts';
+import { readSpace, writeSpace } from '../../storage/lsm/row-key.ts';
+import type { Key } from './key.ts';
 
 // Nothing is written at the moment when a value expires, yet watches must report it. So such a
 // value has a second row, in the namespace EXPIRIES: a secondary index by time of expiry. Its

@@ -1,14 +1,14 @@
 // The comparison "this key's value matches a filter".
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { Matcher } from '../../encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
-import type { WorkBudget } from '../../encoding/json/work-budget.js';
-import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
-import type { Compare, FilterCompare } from './command.js';
-import type { FoundContent } from './content.js';
-import { copyKey } from './key.js';
-import { keyProblem } from './write-limits.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { Matcher } from '../../encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.ts';
+import type { WorkBudget } from '../../encoding/json/work-budget.ts';
+import { needsRead, type CompareFields, type OperationSpec } from './command-spec.ts';
+import type { Compare, FilterCompare } from './command.ts';
+import type { FoundContent } from './content.ts';
+import { copyKey } from './key.ts';
+import { keyProblem } from './write-limits.ts';
 
 /** A transaction is validated several times on its way, so parsing its filters may take only a part of its budget. */
 export const MAX_FILTER_PARSING_STEPS = 1_000_000;

@@ -4,16 +4,16 @@
 // The condition therefore also carries the filter, and the leader applies the filter to the value that the write
 // replaces.
 
-import { errorOrThrow, type CairnError } from '../../base/errors.js';
-import { Matcher } from '../../encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import { MergePatch } from '../../encoding/json/merge-patch.js';
-import { WorkBudget } from '../../encoding/json/work-budget.js';
-import type { Delete, Patch } from './command.js';
-import { failureOf } from './condition.js';
-import { contentOf } from './content.js';
-import type { State, Version } from './state.js';
+import { errorOrThrow, type CairnError } from '../../base/errors.ts';
+import { Matcher } from '../../encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import { MergePatch } from '../../encoding/json/merge-patch.ts';
+import { WorkBudget } from '../../encoding/json/work-budget.ts';
+import type { Delete, Patch } from './command.ts';
+import { failureOf } from './condition.ts';
+import { contentOf } from './content.ts';
+import type { State, Version } from './state.ts';
 
 export function hasFilter({ condition }: Delete | Patch): boolean {
   return condition?.orFilter !== undefined;

@@ -1,11 +1,11 @@
-import { invalidRequest, type CairnError } from '../../base/errors.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../base/times.js';
-import { incrementedValue } from '../../encoding/json/increment.js';
-import { needsReadAndWrite, type OperationFields, type OperationSpec } from './command-spec.js';
-import type { Increment } from './command.js';
-import type { Content } from './content.js';
-import { copyKey } from './key.js';
-import { keyProblem, pathProblem } from './write-limits.js';
+import { invalidRequest, type CairnError } from '../../base/errors.ts';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../base/times.ts';
+import { incrementedValue } from '../../encoding/json/increment.ts';
+import { needsReadAndWrite, type OperationFields, type OperationSpec } from './command-spec.ts';
+import type { Increment } from './command.ts';
+import type { Content } from './content.ts';
+import { copyKey } from './key.ts';
+import { keyProblem, pathProblem } from './write-limits.ts';
 
 export const INCREMENT: OperationSpec<Increment, OperationFields> = {
   rights: needsReadAndWrite,

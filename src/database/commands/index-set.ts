@@ -1,5 +1,5 @@
-import { startsWith } from '../../base/bytes.js';
-import { Index, type IndexDefinition } from './index-rows.js';
+import { startsWith } from '../../base/bytes.ts';
+import { Index, type IndexDefinition } from './index-rows.ts';
 
 /** The indexes over all keys that begin with `prefix` and with no longer prefix of an index. */
 interface Cover {

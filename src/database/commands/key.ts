@@ -1,9 +1,9 @@
-import { copyBytes, equalRanges } from '../../base/bytes.js';
-import { nameKey } from '../../base/chosen-names.js';
-import { decodeText } from '../../base/decode-text.js';
-import { xxHash32 } from '../../base/hash.js';
-import { partitionOf } from '../../base/placement.js';
-import type { KeyIdentity } from '../../base/small-map.js';
+import { copyBytes, equalRanges } from '../../base/bytes.ts';
+import { nameKey } from '../../base/chosen-names.ts';
+import { decodeText } from '../../base/decode-text.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { partitionOf } from '../../base/placement.ts';
+import type { KeyIdentity } from '../../base/small-map.ts';
 
 /** A key with its hash and partition, computed once when its request came in. */
 export interface Key {

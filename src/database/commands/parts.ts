@@ -1,8 +1,8 @@
 // A command with keys of many partitions is executed as one command for each partition.
 
-import { bugPlanted } from '../../base/mutations.js';
-import { CairnError } from '../../base/errors.js';
-import type { Command, Idempotent, Retry } from './command.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { Command, Idempotent, Retry } from './command.ts';
 
 /** The items of a list that belong to one partition, and their positions in the list. */
 export interface Part<T> {

@@ -1,16 +1,16 @@
-import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors.js';
-import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import { parsePatch } from '../../encoding/json/parse-patch.js';
-import { WorkBudget } from '../../encoding/json/work-budget.js';
-import { applyChange, staleRowsOf } from './apply-change.js';
-import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
-import type { Patch } from './command.js';
-import { conditionFields, conditionOf } from './condition.js';
-import { contentOf, copyValue, expiryOf, patchedContent } from './content.js';
-import { conditionFailure } from './filter-condition.js';
-import { copyKey, type Key } from './key.js';
-import { NOT_HERE } from './state.js';
-import { keyProblem, valueProblem } from './write-limits.js';
+import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors.ts';
+import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
+import { parsePatch } from '../../encoding/json/parse-patch.ts';
+import { WorkBudget } from '../../encoding/json/work-budget.ts';
+import { applyChange, staleRowsOf } from './apply-change.ts';
+import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.ts';
+import type { Patch } from './command.ts';
+import { conditionFields, conditionOf } from './condition.ts';
+import { contentOf, copyValue, expiryOf, patchedContent } from './content.ts';
+import { conditionFailure } from './filter-condition.ts';
+import { copyKey, type Key } from './key.ts';
+import { NOT_HERE } from './state.ts';
+import { keyProblem, valueProblem } from './write-limits.ts';
 
 /** In the order of their numbers in proto/client.proto. */
 export const PATCH_FORMATS: readonly Patch['format'][] = ['merge', 'json', 'update'];

@@ -1,14 +1,14 @@
-import { MAX_TTL_SECONDS } from '../../base/times.js';
-import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import { storedType } from '../../encoding/codec/stored-type.js';
-import { applyChange, staleRowsOf } from './apply-change.js';
-import { needsWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
-import { isNever, NEVER, type Put, type Retry } from './command.js';
-import { conditionFields, conditionOf, failureOf } from './condition.js';
-import { copyValue, endOf } from './content.js';
-import { copyKey, type Key } from './key.js';
-import { NOT_HERE } from './state.js';
-import { keyProblem, valueProblem } from './write-limits.js';
+import { MAX_TTL_SECONDS } from '../../base/times.ts';
+import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
+import { storedType } from '../../encoding/codec/stored-type.ts';
+import { applyChange, staleRowsOf } from './apply-change.ts';
+import { needsWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.ts';
+import { isNever, NEVER, type Put, type Retry } from './command.ts';
+import { conditionFields, conditionOf, failureOf } from './condition.ts';
+import { copyValue, endOf } from './content.ts';
+import { copyKey, type Key } from './key.ts';
+import { NOT_HERE } from './state.ts';
+import { keyProblem, valueProblem } from './write-limits.ts';
 
 export const PUT_SPEC: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   ...ONE_KEY,

@@ -1,13 +1,13 @@
 // The comparison "this range is unchanged since revision R". writes/range-check.ts evaluates it, and
 // transactions/range-locks.ts keeps its result valid during a two-phase commit.
 
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { CairnError, invalidRequest } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import { partitionOfRange } from '../../base/placement.js';
-import type { Revision } from '../../base/times.js';
-import type { CompareFields, OperationSpec } from './command-spec.js';
-import type { RangeCompare, Txn } from './command.js';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import { CairnError, invalidRequest } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { partitionOfRange } from '../../base/placement.ts';
+import type { Revision } from '../../base/times.ts';
+import type { CompareFields, OperationSpec } from './command-spec.ts';
+import type { RangeCompare, Txn } from './command.ts';
 
 /** Every partition may get all the bounds of a transaction, so they have a limit of their own. */
 const MAX_BOUNDS_BYTES = 256 << 10;

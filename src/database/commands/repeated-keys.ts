@@ -2,7 +2,7 @@
 // sets a bit, and only keys that share a bit are compared as strings. At worst, a client that chooses
 // colliding hashes causes one string for each key.
 
-import { keyName, type Key } from './key.js';
+import { keyName, type Key } from './key.ts';
 
 /** With this many bits for each key, at most one key in 64 shares its bit with another. */
 const BITS_PER_KEY = 64;

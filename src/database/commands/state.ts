@@ -1,11 +1,11 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
-import type { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { recordPayloadStart } from '../../storage/lsm/record.js';
-import type { Index } from './index-rows.js';
-import type { Key } from './key.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import type { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { recordPayloadStart } from '../../storage/lsm/record.ts';
+import type { Index } from './index-rows.ts';
+import type { Key } from './key.ts';
 
 /** The latest state of one partition, unapplied writes included, at the time of the evaluation. */
 export interface State {

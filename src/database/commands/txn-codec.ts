@@ -1,16 +1,16 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
-import { OPERATORS, type Answer, type Compare, type Increment, type Txn, type TxnOperation } from './command.js';
-import { compareSpecOf } from './compare.js';
-import { patchOf } from './patch.js';
-import { putOf } from './put.js';
-import { rangeCompareOf } from './range-compare.js';
-import { operationSpecOf } from './txn-operation.js';
-import { txnAnswer } from './txn-view.js';
-import type { CompareFields, OperationFields } from './command-spec.js';
-import { hashKey, type Key } from './key.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.ts';
+import { OPERATORS, type Answer, type Compare, type Increment, type Txn, type TxnOperation } from './command.ts';
+import { compareSpecOf } from './compare.ts';
+import { patchOf } from './patch.ts';
+import { putOf } from './put.ts';
+import { rangeCompareOf } from './range-compare.ts';
+import { operationSpecOf } from './txn-operation.ts';
+import { txnAnswer } from './txn-view.ts';
+import type { CompareFields, OperationFields } from './command-spec.ts';
+import { hashKey, type Key } from './key.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
 
 // Transactions and their answers as messages of proto/client.proto.
 

@@ -1,12 +1,12 @@
-import { APPEND } from './append.js';
-import { needsRead, type OperationFields, type OperationSpec } from './command-spec.js';
-import type { TxnOperation, Get } from './command.js';
-import { DELETE_SPEC } from './delete.js';
-import { INCREMENT } from './increment.js';
-import { copyKey } from './key.js';
-import { PATCH_SPEC } from './patch.js';
-import { PUT_SPEC } from './put.js';
-import { keyProblem } from './write-limits.js';
+import { APPEND } from './append.ts';
+import { needsRead, type OperationFields, type OperationSpec } from './command-spec.ts';
+import type { TxnOperation, Get } from './command.ts';
+import { DELETE_SPEC } from './delete.ts';
+import { INCREMENT } from './increment.ts';
+import { copyKey } from './key.ts';
+import { PATCH_SPEC } from './patch.ts';
+import { PUT_SPEC } from './put.ts';
+import { keyProblem } from './write-limits.ts';
 
 const GET: OperationSpec<Get, OperationFields> = {
   rights: needsRead,

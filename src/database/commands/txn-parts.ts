@@ -1,5 +1,5 @@
-import { CairnError } from '../../base/errors.js';
-import type { Compare, Txn, TxnOperation } from './command.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Compare, Txn, TxnOperation } from './command.ts';
 
 /** What a transaction does in one partition. */
 export interface TxnPart {

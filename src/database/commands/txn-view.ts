@@ -1,15 +1,15 @@
-import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
-import type { CairnError } from '../../base/errors.js';
-import { copyBytes } from '../../base/bytes.js';
-import { SmallMap } from '../../base/small-map.js';
-import type { Revision } from '../../base/times.js';
-import { digitsOf } from '../../encoding/json/increment.js';
-import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { isNever, type Answer, type Append, type Compare, type Patch, type TxnOperation } from './command.js';
-import { keyIsTaken, nextNumber, numberedKey } from './append.js';
-import { holds } from './compare.js';
+import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.ts';
+import type { CairnError } from '../../base/errors.ts';
+import { copyBytes } from '../../base/bytes.ts';
+import { SmallMap } from '../../base/small-map.ts';
+import type { Revision } from '../../base/times.ts';
+import { digitsOf } from '../../encoding/json/increment.ts';
+import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.ts';
+import { LATEST } from '../../storage/lsm/row-key.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { isNever, type Answer, type Append, type Compare, type Patch, type TxnOperation } from './command.ts';
+import { keyIsTaken, nextNumber, numberedKey } from './append.ts';
+import { holds } from './compare.ts';
 import {
   contentOf,
   expiryClockOf,
@@ -18,14 +18,14 @@ import {
   type Content,
   type FoundContent,
   type OperationResult,
-} from './content.js';
-import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
-import { tooLarge, type WriteLimits } from './write-limits.js';
-import { NOT_HERE, type State } from './state.js';
-import { BY_KEY_BYTES, type Key } from './key.js';
-import { Effort } from './effort.js';
-import { matchesFilter } from './filter-compare.js';
-import { incremented } from './increment.js';
+} from './content.ts';
+import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.ts';
+import { tooLarge, type WriteLimits } from './write-limits.ts';
+import { NOT_HERE, type State } from './state.ts';
+import { BY_KEY_BYTES, type Key } from './key.ts';
+import { Effort } from './effort.ts';
+import { matchesFilter } from './filter-compare.ts';
+import { incremented } from './increment.ts';
 
 /** What a transaction leaves under a key. */
 export interface Change {

@@ -1,20 +1,20 @@
 // The transaction as a command: its partition, rights, limits and encoding. evaluate-txn.ts evaluates it.
 
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import { longListProblem } from '../../base/txn-lengths.js';
-import { WorkBudget } from '../../encoding/json/work-budget.js';
-import { appendsOf, hashTagProblem } from './append.js';
-import type { CommandSpec } from './command-spec.js';
-import type { Command, Compare, Txn, TxnOperation } from './command.js';
-import { compareSpecOf } from './compare.js';
-import { evaluateTxn, inList } from './evaluate-txn.js';
-import { filterProblem, isFilterCompare, MAX_FILTER_PARSING_STEPS } from './filter-compare.js';
-import { BY_KEY_BYTES, type Key } from './key.js';
-import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
-import { withSender } from './parts.js';
-import { boundsProblem, comparedRanges } from './range-compare.js';
-import { operationSpecOf } from './txn-operation.js';
-import { firstProblem } from './write-limits.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import { longListProblem } from '../../base/txn-lengths.ts';
+import { WorkBudget } from '../../encoding/json/work-budget.ts';
+import { appendsOf, hashTagProblem } from './append.ts';
+import type { CommandSpec } from './command-spec.ts';
+import type { Command, Compare, Txn, TxnOperation } from './command.ts';
+import { compareSpecOf } from './compare.ts';
+import { evaluateTxn, inList } from './evaluate-txn.ts';
+import { filterProblem, isFilterCompare, MAX_FILTER_PARSING_STEPS } from './filter-compare.ts';
+import { BY_KEY_BYTES, type Key } from './key.ts';
+import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.ts';
+import { withSender } from './parts.ts';
+import { boundsProblem, comparedRanges } from './range-compare.ts';
+import { operationSpecOf } from './txn-operation.ts';
+import { firstProblem } from './write-limits.ts';
 
 /** The limit for the total size of a transaction's keys, values and patches. */
 const MAX_TXN_BYTES = 4 << 20;

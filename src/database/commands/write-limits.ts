@@ -1,11 +1,11 @@
-import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Principal } from '../../base/principal.js';
-import { parsePointer } from '../../encoding/json/pointer.js';
-import { MAX_CONTENT_TYPE_BYTES } from '../../storage/lsm/record.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import type { Outcome } from './command.js';
-import type { Key } from './key.js';
+import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Principal } from '../../base/principal.ts';
+import { parsePointer } from '../../encoding/json/pointer.ts';
+import { MAX_CONTENT_TYPE_BYTES } from '../../storage/lsm/record.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import type { Outcome } from './command.ts';
+import type { Key } from './key.ts';
 
 export interface WriteLimits {
   readonly maxValueBytes: number;

@@ -1,19 +1,19 @@
-import type { WatchRequest, WatchResponse } from '../../encoding/codec/etcd-messages.js';
-import type { Identity } from '../access/identity.js';
-import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
-import type { Service } from '../service/service.js';
-import type { Watches } from '../watch/watches.js';
-import { EtcdKeyspace, type EtcdKeyspaceOptions } from './keyspace.js';
-import type { Caller } from '../reads/scan.js';
-import { EtcdKv } from './kv.js';
-import type { LeaseTermOptions } from './leases/lease-term.js';
-import { EtcdLeases } from './leases/leases.js';
-import { Lessor } from './leases/lessor.js';
-import { RangeReads } from './range-reads.js';
-import type { RequestHandler, ResponseStream } from './streams.js';
-import { QuietPeriods } from './watch/quiet-periods.js';
-import { EtcdWatchStream, type WatchStreamOptions } from './watch/watch-stream.js';
-import type { MemoryBudget } from '../../ports/memory-budget.js';
+import type { WatchRequest, WatchResponse } from '../../encoding/codec/etcd-messages.ts';
+import type { Identity } from '../access/identity.ts';
+import type { ReplicaReads } from '../reads/replica-reads/replica-reads.ts';
+import type { Service } from '../service/service.ts';
+import type { Watches } from '../watch/watches.ts';
+import { EtcdKeyspace, type EtcdKeyspaceOptions } from './keyspace.ts';
+import type { Caller } from '../reads/scan.ts';
+import { EtcdKv } from './kv.ts';
+import type { LeaseTermOptions } from './leases/lease-term.ts';
+import { EtcdLeases } from './leases/leases.ts';
+import { Lessor } from './leases/lessor.ts';
+import { RangeReads } from './range-reads.ts';
+import type { RequestHandler, ResponseStream } from './streams.ts';
+import { QuietPeriods } from './watch/quiet-periods.ts';
+import { EtcdWatchStream, type WatchStreamOptions } from './watch/watch-stream.ts';
+import type { MemoryBudget } from '../../ports/memory-budget.ts';
 
 export interface EtcdOptions extends EtcdKeyspaceOptions, LeaseTermOptions {
   readonly replicaReads: ReplicaReads;

@@ -5,18 +5,18 @@
 // The rows of a restore or of a mirror do not tell whether their key existed. Such a row stops the journal, as does a
 // snapshot.
 
-import { decodeText } from '../../base/decode-text.js';
-import { binarySearch } from '../../base/binary-search.js';
-import { equalRanges } from '../../base/bytes.js';
-import { ETCD_KEYS } from '../../base/etcd-keys.js';
-import { detour } from '../../base/failpoints.js';
-import type { Revision } from '../../base/times.js';
-import type { AppliedListener, Group } from '../../replication/groups/group.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import { isTombstone, recordEtcdFields } from '../../storage/lsm/record.js';
-import { USER_DATA } from '../../storage/lsm/row-key.js';
-import { RESTORED_POSITION } from '../commands/etcd/restore.js';
+import { decodeText } from '../../base/decode-text.ts';
+import { binarySearch } from '../../base/binary-search.ts';
+import { equalRanges } from '../../base/bytes.ts';
+import { ETCD_KEYS } from '../../base/etcd-keys.ts';
+import { detour } from '../../base/failpoints.ts';
+import type { Revision } from '../../base/times.ts';
+import type { AppliedListener, Group } from '../../replication/groups/group.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import { isTombstone, recordEtcdFields } from '../../storage/lsm/record.ts';
+import { USER_DATA } from '../../storage/lsm/row-key.ts';
+import { RESTORED_POSITION } from '../commands/etcd/restore.ts';
 
 /** The bounds of a range in Latin-1. These strings sort as their keys do, and compare faster. */
 export interface TextRange {

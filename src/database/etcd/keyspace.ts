@@ -2,29 +2,29 @@
 // change of the keyspace is an entry, so a replica that has applied an entry has all changes up to its revision. A read
 // therefore needs no closed timestamp: it needs only a *position*, which one ReadIndex round provides.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { etcdPartition } from '../../base/etcd-keys.js';
-import type { Revision } from '../../base/times.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import { Backoff } from '../../ports/backoff.js';
-import { nextTurn } from '../../ports/slice.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { jsonRpc, retry, RETRYABLE, type LeaderCalls, type LocalAnswer } from '../../replication/cluster/leader-rpc.js';
-import type { Settings } from '../../replication/cluster/settings.js';
-import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
-import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { etcdError } from '../commands/etcd/errors.js';
-import { compactRevisionOf, importOf, isEnabledBy, STATE_KEY } from '../commands/etcd/layout.js';
-import type { Key } from '../commands/key.js';
-import type { Version } from '../commands/state.js';
-import type { LeaderLocks } from '../transactions/leader-locks.js';
-import type { Step } from '../writes/step.js';
-import type { Writer } from '../writes/writer.js';
-import { EnableStep, HeartbeatStep } from './steps.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { etcdPartition } from '../../base/etcd-keys.ts';
+import type { Revision } from '../../base/times.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { Backoff } from '../../ports/backoff.ts';
+import { nextTurn } from '../../ports/slice.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { jsonRpc, retry, RETRYABLE, type LeaderCalls, type LocalAnswer } from '../../replication/cluster/leader-rpc.ts';
+import type { Settings } from '../../replication/cluster/settings.ts';
+import { refusalIfDamaged } from '../../replication/groups/damage-refusal.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
+import { ABSENT, BLOCKED } from '../../storage/engine/engine.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { etcdError } from '../commands/etcd/errors.ts';
+import { compactRevisionOf, importOf, isEnabledBy, STATE_KEY } from '../commands/etcd/layout.ts';
+import type { Key } from '../commands/key.ts';
+import type { Version } from '../commands/state.ts';
+import type { LeaderLocks } from '../transactions/leader-locks.ts';
+import type { Step } from '../writes/step.ts';
+import type { Writer } from '../writes/writer.ts';
+import { EnableStep, HeartbeatStep } from './steps.ts';
 
 /** An applied entry of the keyspace's partition. */
 export interface Position {

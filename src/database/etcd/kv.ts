@@ -1,4 +1,4 @@
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
 import type {
   CompactionRequest,
   DeleteRangeRequest,
@@ -13,20 +13,20 @@ import type {
   RequestOp,
   TxnRequest,
   TxnResponse,
-} from '../../encoding/codec/etcd-messages.js';
-import { decodeEtcd } from '../../encoding/codec/etcd-protocol.js';
-import type { Backoff } from '../../ports/backoff.js';
-import { SMALL_MESSAGE_BYTES } from '../../ports/memory-budget.js';
-import type { UserRights } from '../access/guarded-service.js';
-import type { EtcdCommand, Outcome } from '../commands/command.js';
-import { isQueueRead } from '../commands/etcd/selection.js';
-import { spanRefusal } from '../commands/etcd/spec.js';
-import { rangeProblem, txnProblem } from '../commands/etcd/validate.js';
-import { callerGone, isAbandoned } from '../commands/parts.js';
-import type { Caller } from '../reads/scan.js';
-import type { Service } from '../service/service.js';
-import type { EtcdKeyspace } from './keyspace.js';
-import { NOTHING_ENCODED, type EncodedRange, type RangeReads, type Reader } from './range-reads.js';
+} from '../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd } from '../../encoding/codec/etcd-protocol.ts';
+import type { Backoff } from '../../ports/backoff.ts';
+import { SMALL_MESSAGE_BYTES } from '../../ports/memory-budget.ts';
+import type { UserRights } from '../access/guarded-service.ts';
+import type { EtcdCommand, Outcome } from '../commands/command.ts';
+import { isQueueRead } from '../commands/etcd/selection.ts';
+import { spanRefusal } from '../commands/etcd/spec.ts';
+import { rangeProblem, txnProblem } from '../commands/etcd/validate.ts';
+import { callerGone, isAbandoned } from '../commands/parts.ts';
+import type { Caller } from '../reads/scan.ts';
+import type { Service } from '../service/service.ts';
+import type { EtcdKeyspace } from './keyspace.ts';
+import { NOTHING_ENCODED, type EncodedRange, type RangeReads, type Reader } from './range-reads.ts';
 
 /**
  * etcd's service KV for one user. The bytes of a request must not change until its call has settled. A call rejects with

@@ -4,11 +4,11 @@
 // All pages of a list have the same end. After each page, the node remembers the count of the rest. If other nodes
 // have served some pages meanwhile, the node counts only the keys of those pages.
 
-import { decodeText } from '../../base/decode-text.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import { KeyJournal, type TextRange } from './key-journal.js';
+import { decodeText } from '../../base/decode-text.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { KeyJournal, type TextRange } from './key-journal.ts';
 
 interface KnownCount extends TextRange {
   revision: Revision;

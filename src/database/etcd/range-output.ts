@@ -1,11 +1,11 @@
-import { CairnError } from '../../base/errors.js';
-import { KvsWriter } from '../../encoding/codec/etcd-kvs-writer.js';
-import type { KeyValue, RangeRequest } from '../../encoding/codec/etcd-messages.js';
-import type { SharedBytes } from '../../ports/grpc.js';
-import type { MemoryBudget, MemoryShare, MemoryWait } from '../../ports/memory-budget.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import { copyKeyValue } from '../commands/etcd/layout.js';
-import { keyValueBytes, needsValues, Selection } from '../commands/etcd/selection.js';
+import { CairnError } from '../../base/errors.ts';
+import { KvsWriter } from '../../encoding/codec/etcd-kvs-writer.ts';
+import type { KeyValue, RangeRequest } from '../../encoding/codec/etcd-messages.ts';
+import type { SharedBytes } from '../../ports/grpc.ts';
+import type { MemoryBudget, MemoryShare, MemoryWait } from '../../ports/memory-budget.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import { copyKeyValue } from '../commands/etcd/layout.ts';
+import { keyValueBytes, needsValues, Selection } from '../commands/etcd/selection.ts';
 
 export const MAX_RANGE_RESPONSE_BYTES = 256 << 20;
 /** A page in key order ends after this size, and reports `more`. Kubernetes asks for 10,000 objects of any size. */

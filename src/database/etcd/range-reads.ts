@@ -1,20 +1,20 @@
-import { compareBytes } from '../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { detour } from '../../base/failpoints.js';
-import { immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
-import type { Principal } from '../../base/principal.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Revision } from '../../base/times.js';
-import type { RangeRequest, RangeResponse, ResponseHeader } from '../../encoding/codec/etcd-messages.js';
-import type { PartRange } from '../../encoding/codec/part-protocol.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import type { SharedBytes } from '../../ports/grpc.js';
-import type { MemoryBudget } from '../../ports/memory-budget.js';
-import { SliceScheduler } from '../../ports/slice-scheduler.js';
-import { Slice, SLICE_MS } from '../../ports/slice.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { KeyRights } from '../commands/command-spec.js';
-import { etcdError } from '../commands/etcd/errors.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { detour } from '../../base/failpoints.ts';
+import { immediateSuccessor, type KeyRange } from '../../base/key-ranges.ts';
+import type { Principal } from '../../base/principal.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Revision } from '../../base/times.ts';
+import type { RangeRequest, RangeResponse, ResponseHeader } from '../../encoding/codec/etcd-messages.ts';
+import type { PartRange } from '../../encoding/codec/part-protocol.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { SharedBytes } from '../../ports/grpc.ts';
+import type { MemoryBudget } from '../../ports/memory-budget.ts';
+import { SliceScheduler } from '../../ports/slice-scheduler.ts';
+import { Slice, SLICE_MS } from '../../ports/slice.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { KeyRights } from '../commands/command-spec.ts';
+import { etcdError } from '../commands/etcd/errors.ts';
 import {
   copyKeyValue,
   etcdKeyOf,
@@ -23,18 +23,18 @@ import {
   MAX_ETCD_KEY_BYTES,
   userKeyOf,
   userRangeOf,
-} from '../commands/etcd/layout.js';
-import { keyValueBytes, passesFilters } from '../commands/etcd/selection.js';
-import { systemKey } from '../commands/key.js';
-import type { Version } from '../commands/state.js';
-import { historyGone, mustBeKept, pinHistory } from '../../storage/engine/history-gone.js';
-import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
-import { ReplicaSource } from '../reads/replica-reads/replica-source.js';
-import { scanReplicas } from '../reads/pool/pooled-scan.js';
-import type { Caller, ItemSource, TakeItem } from '../reads/scan.js';
-import type { EtcdKeyspace, Position } from './keyspace.js';
-import { RangeCounts } from './range-counts.js';
-import { RangeOutput } from './range-output.js';
+} from '../commands/etcd/layout.ts';
+import { keyValueBytes, passesFilters } from '../commands/etcd/selection.ts';
+import { systemKey } from '../commands/key.ts';
+import type { Version } from '../commands/state.ts';
+import { historyGone, mustBeKept, pinHistory } from '../../storage/engine/history-gone.ts';
+import type { ReplicaReads } from '../reads/replica-reads/replica-reads.ts';
+import { ReplicaSource } from '../reads/replica-reads/replica-source.ts';
+import { scanReplicas } from '../reads/pool/pooled-scan.ts';
+import type { Caller, ItemSource, TakeItem } from '../reads/scan.ts';
+import type { EtcdKeyspace, Position } from './keyspace.ts';
+import { RangeCounts } from './range-counts.ts';
+import { RangeOutput } from './range-output.ts';
 
 const PAGE_ITEMS = 4096;
 const PAGE_BYTES = 1 << 20;

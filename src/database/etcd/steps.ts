@@ -1,16 +1,16 @@
-import { CairnError } from '../../base/errors.js';
-import { ETCD_STATE, etcdKindOf } from '../../base/etcd-keys.js';
-import type { Group } from '../../replication/groups/group.js';
-import { CLUSTER_DATA } from '../../storage/lsm/row-key.js';
-import type { Outcome } from '../commands/command.js';
-import { reservedChange } from '../commands/etcd/change.js';
-import { firstKeyOrLease } from '../commands/etcd/import.js';
-import { isEnabledBy, NO_VALUE, STATE_KEY, stateValue } from '../commands/etcd/layout.js';
-import { writeEtcdChanges } from '../commands/etcd/write-changes.js';
-import { systemKey } from '../commands/key.js';
-import { NOT_HERE, type NeedsFetch } from '../commands/state.js';
-import type { LeaderLocks } from '../transactions/leader-locks.js';
-import { Step, type Evaluation } from '../writes/step.js';
+import { CairnError } from '../../base/errors.ts';
+import { ETCD_STATE, etcdKindOf } from '../../base/etcd-keys.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { CLUSTER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Outcome } from '../commands/command.ts';
+import { reservedChange } from '../commands/etcd/change.ts';
+import { firstKeyOrLease } from '../commands/etcd/import.ts';
+import { isEnabledBy, NO_VALUE, STATE_KEY, stateValue } from '../commands/etcd/layout.ts';
+import { writeEtcdChanges } from '../commands/etcd/write-changes.ts';
+import { systemKey } from '../commands/key.ts';
+import { NOT_HERE, type NeedsFetch } from '../commands/state.ts';
+import type { LeaderLocks } from '../transactions/leader-locks.ts';
+import { Step, type Evaluation } from '../writes/step.ts';
 
 /**
  * Enables the keyspace, if it has no keys. The check and the change are one entry of the keyspace's own partition, so no

@@ -1,8 +1,8 @@
 // The two sides of a streaming call, such as Watch. They are independent of the protocol that carries the messages.
 
-import type { CairnError } from '../../base/errors.js';
-import type { Fields } from '../../encoding/codec/etcd-protocol.js';
-import type { SharedBytes } from '../../ports/grpc.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Fields } from '../../encoding/codec/etcd-protocol.ts';
+import type { SharedBytes } from '../../ports/grpc.ts';
 
 /** The stream must release `encoded`, which has further fields of the response, even if the stream has closed. */
 export type Outgoing<Response> = Fields<Response> & { readonly encoded?: SharedBytes };

@@ -2,13 +2,13 @@
 // too late then. So a write states how large its response may be, and the leader rejects a write that needs more. The
 // node then waits for a larger share of its budget, and sends the write again (rule memory-is-budgeted).
 
-import { errorOrThrow } from '../../base/errors.js';
-import type { HasHeader } from '../../encoding/codec/etcd-messages.js';
-import { encodeEtcd } from '../../encoding/codec/etcd-protocol.js';
-import type { SharedBytes } from '../../ports/grpc.js';
-import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryWait } from '../../ports/memory-budget.js';
-import { MAX_TXN_RESPONSE_BYTES } from '../commands/etcd/txn-run.js';
-import { MAX_RESPONSE_WAIT_MS } from './range-output.js';
+import { errorOrThrow } from '../../base/errors.ts';
+import type { HasHeader } from '../../encoding/codec/etcd-messages.ts';
+import { encodeEtcd } from '../../encoding/codec/etcd-protocol.ts';
+import type { SharedBytes } from '../../ports/grpc.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryWait } from '../../ports/memory-budget.ts';
+import { MAX_TXN_RESPONSE_BYTES } from '../commands/etcd/txn-run.ts';
+import { MAX_RESPONSE_WAIT_MS } from './range-output.ts';
 
 /** The leader stops at the first key that exceeds the limit, so the next attempt allows several times as much. */
 const GROWTH = 8;

@@ -5,8 +5,8 @@
 // 2. When all successors are ready, the set stores the *switch*. From then on, queries order times.
 // 3. One history window later, the text indexes are removed. Until then, they serve older read timestamps and cursors.
 
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import type { IndexDefinition } from '../commands/index-rows.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import type { IndexDefinition } from '../commands/index-rows.ts';
 
 interface IndexSwitch {
   /** The successors are whole from this read timestamp on. */

@@ -1,11 +1,11 @@
 // The definitions of secondary indexes are part of the set of schemas, because they need the same
 // guarantee: once an entry of a partition was written with a set, no later one has an older set.
 
-import { CairnError } from '../../base/errors.js';
-import type { IndexDefinitionJson } from '../../base/query-json.js';
-import { ARRAY_SUFFIX, fieldPath, type IndexDefinition } from '../commands/index-rows.js';
-import { parsePath } from '../../encoding/json/filter/path.js';
-import { invalidQuery } from '../../encoding/json/filter/refusal.js';
+import { CairnError } from '../../base/errors.ts';
+import type { IndexDefinitionJson } from '../../base/query-json.ts';
+import { ARRAY_SUFFIX, fieldPath, type IndexDefinition } from '../commands/index-rows.ts';
+import { parsePath } from '../../encoding/json/filter/path.ts';
+import { invalidQuery } from '../../encoding/json/filter/refusal.ts';
 
 export const MAX_INDEXES = 64;
 export const MAX_INDEXES_OVER_KEY = 8;

@@ -8,13 +8,13 @@
 //
 // The partition makes the keys of all partitions different, so one scan can read them together.
 
-import { copyBytes, readUint53, writeUint53 } from '../../base/bytes.js';
-import { CorruptionError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { systemKey, type Key } from '../commands/key.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { recordPayloadStart } from '../../storage/lsm/record.js';
-import { INDEXES, readSpace, writeSpace } from '../../storage/lsm/row-key.js';
+import { copyBytes, readUint53, writeUint53 } from '../../base/bytes.ts';
+import { CorruptionError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import { systemKey, type Key } from '../commands/key.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { recordPayloadStart } from '../../storage/lsm/record.ts';
+import { INDEXES, readSpace, writeSpace } from '../../storage/lsm/row-key.ts';
 
 const PHASES = ['building', 'ready', 'removing'] as const;
 const KEY_BYTES = 12;

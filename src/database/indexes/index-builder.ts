@@ -1,9 +1,9 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { SchemaCache } from '../schemas/schema-cache.js';
-import { MAX_RUNNING, Pacer } from './pacer.js';
-import { PartitionWork, type PartitionWorkOptions, type WorkCounts } from './partition-work.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { SchemaCache } from '../schemas/schema-cache.ts';
+import { MAX_RUNNING, Pacer } from './pacer.ts';
+import { PartitionWork, type PartitionWorkOptions, type WorkCounts } from './partition-work.ts';
 
 export interface IndexBuilderOptions extends Omit<PartitionWorkOptions, 'pacer' | 'counts' | 'known' | 'stepKeys'> {
   readonly known: SchemaCache;

@@ -1,10 +1,10 @@
-import { AssertionFailure } from '../../base/assert.js';
-import type { Revision } from '../../base/times.js';
-import type { Timer } from '../../ports/clock.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Setting } from '../../replication/cluster/settings.js';
-import type { SchemaSet } from '../schemas/schema-set.js';
-import { converted, hasConversionLeft, isTextIndex } from '../index-catalog/conversion.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Setting } from '../../replication/cluster/settings.ts';
+import type { SchemaSet } from '../schemas/schema-set.ts';
+import { converted, hasConversionLeft, isTextIndex } from '../index-catalog/conversion.ts';
 
 export interface IndexConverterOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger' | 'features'> {
   readonly setting: Setting<SchemaSet>;

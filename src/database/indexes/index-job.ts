@@ -2,14 +2,14 @@
 //
 //   key length u16 | key | expiresAt u64 | row count u8 | for each row: length u16 | the row's key
 
-import { copyBytes, writeUint53 } from '../../base/bytes.js';
-import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
-import type { SyncDisk } from '../../ports/disk.js';
-import type { SharedScan } from '../../storage/engine/shared-scan.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { FLAG_CONTENT_TYPE, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
-import { Index, IndexRows, type IndexDefinition } from '../commands/index-rows.js';
-import { reduceMorsel } from '../reads/pool/scan-job.js';
+import { copyBytes, writeUint53 } from '../../base/bytes.ts';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
+import type { SharedScan } from '../../storage/engine/shared-scan.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { FLAG_CONTENT_TYPE, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.ts';
+import { Index, IndexRows, type IndexDefinition } from '../commands/index-rows.ts';
+import { reduceMorsel } from '../reads/pool/scan-job.ts';
 
 export interface IndexMorselInput {
   readonly scan: SharedScan;

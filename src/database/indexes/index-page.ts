@@ -2,21 +2,21 @@
 // write stores only the index rows that differ from those of the old value. So the page follows the entries that are
 // applied, and a step computes the rows of each changed key again (rule rows-with-their-value).
 
-import { compareBytes, readUint53 } from '../../base/bytes.js';
-import { xxHash32 } from '../../base/hash.js';
-import { contains, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Executor } from '../../ports/executor.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Group } from '../../replication/groups/group.js';
-import { ROW_OVERHEAD_BYTES, type RowReader } from '../../replication/groups/rows.js';
-import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { indexRowPayload, type Index } from '../commands/index-rows.js';
-import { hashKey, type Key } from '../commands/key.js';
-import type { Evaluation } from '../writes/step.js';
-import { hasExpired } from '../writes/stored-rows.js';
-import { EXPIRY_BYTES, type IndexJobs, type IndexMorselOutput } from './index-job.js';
+import { compareBytes, readUint53 } from '../../base/bytes.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { contains, type KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Executor } from '../../ports/executor.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { ROW_OVERHEAD_BYTES, type RowReader } from '../../replication/groups/rows.ts';
+import type { TrackedRange } from '../../replication/groups/tracked-reads.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { indexRowPayload, type Index } from '../commands/index-rows.ts';
+import { hashKey, type Key } from '../commands/key.ts';
+import type { Evaluation } from '../writes/step.ts';
+import { hasExpired } from '../writes/stored-rows.ts';
+import { EXPIRY_BYTES, type IndexJobs, type IndexMorselOutput } from './index-job.ts';
 
 export interface IndexPageOptions extends Pick<ClusterContext, 'engine' | 'host'> {
   readonly executor: Executor<IndexJobs>;

@@ -1,10 +1,10 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Outcome } from '../commands/command.js';
-import type { Key } from '../commands/key.js';
-import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
-import { READY, writeProgress, type IndexProgress } from '../index-catalog/index-progress.js';
-import { Step, type Evaluation } from '../writes/step.js';
-import type { IndexPage, PageValue } from './index-page.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Outcome } from '../commands/command.ts';
+import type { Key } from '../commands/key.ts';
+import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.ts';
+import { READY, writeProgress, type IndexProgress } from '../index-catalog/index-progress.ts';
+import { Step, type Evaluation } from '../writes/step.ts';
+import type { IndexPage, PageValue } from './index-page.ts';
 
 /**
  * A step ends near this size. The engine reserves the worst case for each row of an entry, so one with

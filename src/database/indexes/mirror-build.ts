@@ -7,20 +7,20 @@
 // Those versions may be on disk, and the follower may append faster than the disk answers. So the
 // rows are looked up before the step, which then has to look only at what is in memory.
 
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Revision } from '../../base/times.js';
-import type { Index } from '../commands/index-rows.js';
-import { systemKey, type Key } from '../commands/key.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
-import { readyFrom } from '../index-catalog/index-progress.js';
-import type { Evaluation } from '../writes/step.js';
-import { entryBytesOf, StoredRows } from '../writes/stored-rows.js';
-import { IndexStep, MAX_STEP_BYTES, type StepOwner } from './index-steps.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Index } from '../commands/index-rows.ts';
+import { systemKey, type Key } from '../commands/key.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.ts';
+import { readyFrom } from '../index-catalog/index-progress.ts';
+import type { Evaluation } from '../writes/step.ts';
+import { entryBytesOf, StoredRows } from '../writes/stored-rows.ts';
+import { IndexStep, MAX_STEP_BYTES, type StepOwner } from './index-steps.ts';
 
 interface ListedValue {
   readonly key: Uint8Array;

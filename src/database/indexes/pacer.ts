@@ -1,5 +1,5 @@
-import { Semaphore } from '../../base/semaphore.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
 
 /** This many steps share a commit. More steps would only make the loop turn longer. */
 export const MAX_RUNNING = 4;

@@ -9,29 +9,29 @@
 //
 // Workers compute the rows (index-page.ts). A mirror builds in another way: see mirror-build.ts.
 
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { immediateSuccessor, successorOfPrefix } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Settings } from '../../replication/cluster/settings.js';
-import { indexStart, type Index } from '../commands/index-rows.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { Slice } from '../../ports/slice.js';
-import { AdoptStep } from '../schemas/adopt-step.js';
-import { idOfProgress, readProgress, type IndexProgress } from '../index-catalog/index-progress.js';
-import type { SchemaCache } from '../schemas/schema-cache.js';
-import type { LeaderLocks } from '../transactions/leader-locks.js';
-import type { OpenRecords } from '../transactions/open-records.js';
-import type { Step } from '../writes/step.js';
-import type { Writer } from '../writes/writer.js';
-import { IndexPage, type IndexPageOptions } from './index-page.js';
-import { BuildStep, RemovalStep, type IndexStep, type StepOwner } from './index-steps.js';
-import { MirrorBuildStep, MirrorPage } from './mirror-build.js';
-import type { Pacer } from './pacer.js';
-import type { ReplicaIndexes } from './replica-indexes.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { immediateSuccessor, successorOfPrefix } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Settings } from '../../replication/cluster/settings.ts';
+import { indexStart, type Index } from '../commands/index-rows.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { Slice } from '../../ports/slice.ts';
+import { AdoptStep } from '../schemas/adopt-step.ts';
+import { idOfProgress, readProgress, type IndexProgress } from '../index-catalog/index-progress.ts';
+import type { SchemaCache } from '../schemas/schema-cache.ts';
+import type { LeaderLocks } from '../transactions/leader-locks.ts';
+import type { OpenRecords } from '../transactions/open-records.ts';
+import type { Step } from '../writes/step.ts';
+import type { Writer } from '../writes/writer.ts';
+import { IndexPage, type IndexPageOptions } from './index-page.ts';
+import { BuildStep, RemovalStep, type IndexStep, type StepOwner } from './index-steps.ts';
+import { MirrorBuildStep, MirrorPage } from './mirror-build.ts';
+import type { Pacer } from './pacer.ts';
+import type { ReplicaIndexes } from './replica-indexes.ts';
 
 /** A page ends with the value that passes this size. */
 const MAX_SCANNED_PAGE_BYTES = 256 << 10;

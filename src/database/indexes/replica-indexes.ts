@@ -1,12 +1,12 @@
-import type { Revision } from '../../base/times.js';
-import type { Key } from '../commands/key.js';
-import type { Version } from '../commands/state.js';
-import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import { isTombstone } from '../../storage/lsm/record.js';
-import { CLUSTER_DATA, INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
-import { progressKey, readProgress, wholeFrom } from '../index-catalog/index-progress.js';
-import { ADOPTED, epochOf, type SchemaCache } from '../schemas/schema-cache.js';
+import type { Revision } from '../../base/times.ts';
+import type { Key } from '../commands/key.ts';
+import type { Version } from '../commands/state.ts';
+import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { isTombstone } from '../../storage/lsm/record.ts';
+import { CLUSTER_DATA, INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.ts';
+import { progressKey, readProgress, wholeFrom } from '../index-catalog/index-progress.ts';
+import { ADOPTED, epochOf, type SchemaCache } from '../schemas/schema-cache.ts';
 
 /** The cached state of one replica. It is valid until the replica adopts another set of indexes. */
 interface Replica {

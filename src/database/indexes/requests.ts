@@ -1,6 +1,6 @@
-import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
 
 /** Asks a node which of its replicas have these indexes ready. */
 export interface ProgressRequest {

@@ -4,13 +4,13 @@
 // A scan also matches values that the index omits, and a `$regex` may fail or be slow on these values. So if the scan
 // fails or is late, the index is read again without a budget, and the first complete result counts.
 
-import type { PlanJson } from '../../base/query-json.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Collector, Task } from './collector.js';
-import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.js';
-import type { PageRead } from './page-read.js';
-import { planJsonOf, scanPlanOf, type Plan } from './plan.js';
+import type { PlanJson } from '../../base/query-json.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Collector, Task } from './collector.ts';
+import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.ts';
+import type { PageRead } from './page-read.ts';
+import { planJsonOf, scanPlanOf, type Plan } from './plan.ts';
 
 /** A scan is late after this share of the query's timeout. */
 const LATE_SHARE = 0.2;

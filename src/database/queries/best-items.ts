@@ -8,12 +8,12 @@
 // u32, and then these three. A partial result has the entries in order without their slots, and
 // ends with the bound, if there is one, as an entry without an item.
 
-import { readUint32, writeUint32 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
-import { writeListItem } from '../../encoding/codec/items/list-item.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import { RankView, type Rank } from './rank.js';
+import { readUint32, writeUint32 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
+import { writeListItem } from '../../encoding/codec/items/list-item.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import { RankView, type Rank } from './rank.ts';
 
 /** A page is larger only if its first item alone is larger. */
 export const MAX_QUERY_PAGE_BYTES = 4 << 20;

@@ -1,9 +1,9 @@
 // A collector reduces the candidates of a plan to a page of items, or to groups. The node that received the
 // query, other nodes and workers all run the same collectors. The receiving node merges their results.
 
-import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.js';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.ts';
 import {
   invert,
   isCut,
@@ -12,17 +12,17 @@ import {
   sortValueOf,
   uncutKey,
   writeSortKey,
-} from '../../encoding/json/filter/order-key.js';
-import { PathReader } from '../../encoding/json/filter/path-reader.js';
-import type { PathValues } from '../../encoding/json/filter/path-values.js';
-import { Accumulator } from '../../encoding/json/query/accumulator.js';
-import { Projection } from '../../encoding/json/query/projection.js';
-import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import { BestItems } from './best-items.js';
-import type { Plan, Sink } from './plan.js';
-import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
-import { SizeCollector } from './size-collector.js';
+} from '../../encoding/json/filter/order-key.ts';
+import { PathReader } from '../../encoding/json/filter/path-reader.ts';
+import type { PathValues } from '../../encoding/json/filter/path-values.ts';
+import { Accumulator } from '../../encoding/json/query/accumulator.ts';
+import { Projection } from '../../encoding/json/query/projection.ts';
+import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import { BestItems } from './best-items.ts';
+import type { Plan, Sink } from './plan.ts';
+import { keyDirectionOf, RankView, type Order, type Rank } from './rank.ts';
+import { SizeCollector } from './size-collector.ts';
 
 /** One page of a request by one plan, as plain data. */
 export interface Task {

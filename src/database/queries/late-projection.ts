@@ -1,11 +1,11 @@
 // A node below cluster version 22 takes each step of `fields` for a name, and would omit a selected element. So the nodes
 // that read return the whole member in front of the first position, and the node that runs the query projects the page.
 
-import { JsonText } from '../../encoding/json/json-text.js';
-import { parsePath, positionOfStep, type Path } from '../../encoding/json/filter/path.js';
-import { findValue } from '../../encoding/json/find.js';
-import { parsePointer, pointerTo } from '../../encoding/json/pointer.js';
-import { Projection } from '../../encoding/json/query/projection.js';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import { parsePath, positionOfStep, type Path } from '../../encoding/json/filter/path.ts';
+import { findValue } from '../../encoding/json/find.ts';
+import { parsePointer, pointerTo } from '../../encoding/json/pointer.ts';
+import { Projection } from '../../encoding/json/query/projection.ts';
 
 const ITEMS = parsePointer('/items');
 const VALUE = parsePointer('/value');

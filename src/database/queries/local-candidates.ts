@@ -1,11 +1,11 @@
-import { prefixRange } from '../../base/key-ranges.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import type { RequestedReplicas, ReplicaReadServerOptions } from '../reads/replica-reads/replica-read-server.js';
-import type { Gate } from '../transactions/intent-gate.js';
-import type { Collector, Task } from './collector.js';
-import { BudgetedCandidates } from './index-reads/budgeted-candidates.js';
-import type { Candidates, IndexWork, Planner } from './plan.js';
-import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js';
+import { prefixRange } from '../../base/key-ranges.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import type { RequestedReplicas, ReplicaReadServerOptions } from '../reads/replica-reads/replica-read-server.ts';
+import type { Gate } from '../transactions/intent-gate.ts';
+import type { Collector, Task } from './collector.ts';
+import { BudgetedCandidates } from './index-reads/budgeted-candidates.ts';
+import type { Candidates, IndexWork, Planner } from './plan.ts';
+import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.ts';
 
 export interface LocalCandidatesOptions extends ScanCandidatesOptions, Omit<ReplicaReadServerOptions, 'pool'> {
   /** Makes a read wait for the intents of transactions. */

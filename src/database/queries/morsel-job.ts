@@ -1,14 +1,14 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import type { SharedScan } from '../../storage/engine/shared-scan.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
-import type { SyncDisk } from '../../ports/disk.js';
-import { CursorItem } from '../reads/record-view.js';
-import type { Reducer, Summary } from '../reads/pool/reductions.js';
-import { reduceMorsel, type ReduceScanOutput } from '../reads/pool/scan-job.js';
-import { collectorOf, type Collector, type Task } from './collector.js';
-import type { Rank } from './rank.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import type { SharedScan } from '../../storage/engine/shared-scan.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { KeyBuffer } from '../../storage/lsm/key-buffer.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
+import { CursorItem } from '../reads/record-view.ts';
+import type { Reducer, Summary } from '../reads/pool/reductions.ts';
+import { reduceMorsel, type ReduceScanOutput } from '../reads/pool/scan-job.ts';
+import { collectorOf, type Collector, type Task } from './collector.ts';
+import type { Rank } from './rank.ts';
 
 export interface QueryMorselInput {
   readonly scan: SharedScan;

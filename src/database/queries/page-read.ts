@@ -3,25 +3,25 @@
 // remotely with each step. So when a node fails, another replica continues at the position, and no key is
 // counted twice or left out (rule steps-count-once).
 
-import { CairnError, type ErrorCode } from '../../base/errors.js';
-import type { Principal } from '../../base/principal.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import { pageShare } from '../reads/replica-reads/page-share.js';
+import { CairnError, type ErrorCode } from '../../base/errors.ts';
+import type { Principal } from '../../base/principal.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import { pageShare } from '../reads/replica-reads/page-share.ts';
 import {
   indexesOf,
   type Failures,
   type ReplicaReads,
   type ReplicaTimestamp,
-} from '../reads/replica-reads/replica-reads.js';
-import { withoutBound } from './best-items.js';
-import { collectorOf, mergePartial, PageCollector, type Collector, type Task } from './collector.js';
-import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.js';
-import type { Candidates, IndexWork } from './plan.js';
-import type { QueryStats } from './query-options.js';
-import { RankView } from './rank.js';
-import { KEYS_AT_ONCE, openCandidates, type Part, type LocalCandidatesOptions } from './local-candidates.js';
-import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.js';
+} from '../reads/replica-reads/replica-reads.ts';
+import { withoutBound } from './best-items.ts';
+import { collectorOf, mergePartial, PageCollector, type Collector, type Task } from './collector.ts';
+import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.ts';
+import type { Candidates, IndexWork } from './plan.ts';
+import type { QueryStats } from './query-options.ts';
+import { RankView } from './rank.ts';
+import { KEYS_AT_ONCE, openCandidates, type Part, type LocalCandidatesOptions } from './local-candidates.ts';
+import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.ts';
 
 export interface PageReadOptions extends LocalCandidatesOptions, Pick<ClusterContext, 'nodeId' | 'ask'> {
   /** Chooses the nodes. */

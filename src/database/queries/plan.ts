@@ -4,17 +4,17 @@
 // only supplies candidates: in any order, and each key at most once. The sink matches and ranks
 // them. So a plan can change how much is read, but not the answer (rule index-changes-no-answer).
 
-import { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
-import type { Revision } from '../../base/times.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { AnyRequest } from '../../encoding/json/query/request.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import type { ReadReplicas } from '../reads/replica-checks.js';
-import type { Order, Rank, RankView } from './rank.js';
+import { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { AnyRequest } from '../../encoding/json/query/request.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import type { ReadReplicas } from '../reads/replica-checks.ts';
+import type { Order, Rank, RankView } from './rank.ts';
 
 /** How an index is read. It goes to other nodes as JSON. */
 export interface IndexPlan {

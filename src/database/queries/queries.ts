@@ -1,17 +1,17 @@
-import { CairnError } from '../../base/errors.js';
-import { LinkedList } from '../../base/linked-list.js';
-import type { Features } from '../../base/versions.js';
-import { requireFilterFeatures } from '../../encoding/json/filter/filter.js';
-import { hasPosition } from '../../encoding/json/filter/path.js';
-import type { AnyRequest } from '../../encoding/json/query/request.js';
-import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
-import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
-import { beforePosition, projectedPage } from './late-projection.js';
-import type { PageReadOptions } from './page-read.js';
-import type { QueryOptions, QueryStats } from './query-options.js';
-import { QueryRun, type QueryRunOptions } from './query-run.js';
-import { QuerySlices } from './query-slices.js';
-import { StepServer, type StepLimits } from './step-server.js';
+import { CairnError } from '../../base/errors.ts';
+import { LinkedList } from '../../base/linked-list.ts';
+import type { Features } from '../../base/versions.ts';
+import { requireFilterFeatures } from '../../encoding/json/filter/filter.ts';
+import { hasPosition } from '../../encoding/json/filter/path.ts';
+import type { AnyRequest } from '../../encoding/json/query/request.ts';
+import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.ts';
+import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.ts';
+import { beforePosition, projectedPage } from './late-projection.ts';
+import type { PageReadOptions } from './page-read.ts';
+import type { QueryOptions, QueryStats } from './query-options.ts';
+import { QueryRun, type QueryRunOptions } from './query-run.ts';
+import { QuerySlices } from './query-slices.ts';
+import { StepServer, type StepLimits } from './step-server.ts';
 
 export interface QueriesOptions
   extends

@@ -13,15 +13,15 @@
 // version u8, checksum u32 of the cursor and the sort. A program may have kept a bare cursor of an earlier release. It
 // needs the same request, because nothing else shows that the cursor is complete and has the same order.
 
-import { equalRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import type { Revision } from '../../base/times.js';
-import { ascendingKey, invert, isCut, keyOfInstant } from '../../encoding/json/filter/order-key.js';
-import { parseStoredPath } from '../../encoding/json/filter/path.js';
-import { MAX_SORT_PATHS, type QueryRequest } from '../../encoding/json/query/request.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import { MAX_FIELDS_BYTES, type Order, type Rank } from './rank.js';
+import { equalRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import type { Revision } from '../../base/times.ts';
+import { ascendingKey, invert, isCut, keyOfInstant } from '../../encoding/json/filter/order-key.ts';
+import { parseStoredPath } from '../../encoding/json/filter/path.ts';
+import { MAX_SORT_PATHS, type QueryRequest } from '../../encoding/json/query/request.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import { MAX_FIELDS_BYTES, type Order, type Rank } from './rank.ts';
 
 export interface QueryCursor {
   /** The read timestamp of all pages, or 0 if each page takes its own. */

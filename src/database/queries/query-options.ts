@@ -1,9 +1,9 @@
 // What the service and the layers above it share with the execution of queries.
-import type { CairnError } from '../../base/errors.js';
-import type { Principal } from '../../base/principal.js';
-import type { PlanJson } from '../../base/query-json.js';
-import type { Revision } from '../../base/times.js';
-import type { Caller, ReadOptions } from '../reads/scan.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Principal } from '../../base/principal.ts';
+import type { PlanJson } from '../../base/query-json.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Caller, ReadOptions } from '../reads/scan.ts';
 
 export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevision' | 'onStaleness' | 'memory'> {
   /** The read timestamp of a request that names none. A mirror chooses it. */

@@ -1,40 +1,40 @@
-import { startsWith } from '../../base/bytes.js';
-import { prefixRange, type KeyRange } from '../../base/key-ranges.js';
-import { CairnError } from '../../base/errors.js';
-import { partitionOfRange } from '../../base/placement.js';
-import type { Principal } from '../../base/principal.js';
-import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
-import type { Revision } from '../../base/times.js';
-import { requireFeature, type Features } from '../../base/versions.js';
-import { timeBoundsOf } from '../../encoding/json/filter/filter.js';
-import { partsOfSpelling } from '../../encoding/json/filter/time.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import { DiskError } from '../../ports/disk.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Indexes } from '../indexes/indexes.js';
-import { readAt, type TimestampPins } from '../reads/timestamp-pins.js';
-import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
-import { AdaptiveRead } from './adaptive-read.js';
-import type { BestItems } from './best-items.js';
-import { GroupCollector, type PageCollector, type Task } from './collector.js';
-import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js';
-import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.js';
-import { planJsonOf, type Plan, type Planning } from './plan.js';
-import { pointPlanOf } from './planner/point-plan.js';
+import { startsWith } from '../../base/bytes.ts';
+import { prefixRange, type KeyRange } from '../../base/key-ranges.ts';
+import { CairnError } from '../../base/errors.ts';
+import { partitionOfRange } from '../../base/placement.ts';
+import type { Principal } from '../../base/principal.ts';
+import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.ts';
+import type { Revision } from '../../base/times.ts';
+import { requireFeature, type Features } from '../../base/versions.ts';
+import { timeBoundsOf } from '../../encoding/json/filter/filter.ts';
+import { partsOfSpelling } from '../../encoding/json/filter/time.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import { DiskError } from '../../ports/disk.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Indexes } from '../indexes/indexes.ts';
+import { readAt, type TimestampPins } from '../reads/timestamp-pins.ts';
+import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.ts';
+import { AdaptiveRead } from './adaptive-read.ts';
+import type { BestItems } from './best-items.ts';
+import { GroupCollector, type PageCollector, type Task } from './collector.ts';
+import { PointQuery, type PointQueryOptions } from './index-reads/point-query.ts';
+import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.ts';
+import { planJsonOf, type Plan, type Planning } from './plan.ts';
+import { pointPlanOf } from './planner/point-plan.ts';
 import {
   decodeQueryCursor,
   encodeQueryCursor,
   rankAmongInstants,
   wrapQueryCursor,
   type QueryCursor,
-} from './query-cursor.js';
-import type { QueryOptions } from './query-options.js';
-import { CancellableSlice, type QuerySlices } from './query-slices.js';
-import type { Order, Rank } from './rank.js';
-import { SizeCollector } from './size-collector.js';
+} from './query-cursor.ts';
+import type { QueryOptions } from './query-options.ts';
+import { CancellableSlice, type QuerySlices } from './query-slices.ts';
+import type { Order, Rank } from './rank.ts';
+import { SizeCollector } from './size-collector.ts';
 
 export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<PointQueryOptions, 'gate'> {
   readonly indexes: Pick<Indexes, 'known' | 'isWhole' | 'ordersTimesFrom'>;

@@ -3,8 +3,8 @@
 // never queue behind long ones. A query counts as short until its work was interrupted twice. Long
 // queries take their half in turn (round robin).
 
-import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
-import { SLICE_MS, type TimeSlice } from '../../ports/slice.js';
+import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.ts';
+import { SLICE_MS, type TimeSlice } from '../../ports/slice.ts';
 
 /** The first interruption may come at once, if other queries have used most of the time. */
 const SHORT_INTERRUPTIONS = 2;

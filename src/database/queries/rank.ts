@@ -1,8 +1,8 @@
-import { compareRanges, copyBytes, equalRanges, NO_BYTES, writeUint32 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import { MAX_ORDER_KEY_BYTES } from '../../encoding/json/filter/order-key.js';
-import { MAX_SORT_PATHS, type SortPath } from '../../encoding/json/query/request.js';
+import { compareRanges, copyBytes, equalRanges, NO_BYTES, writeUint32 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { MAX_ORDER_KEY_BYTES } from '../../encoding/json/filter/order-key.ts';
+import { MAX_SORT_PATHS, type SortPath } from '../../encoding/json/query/request.ts';
 
 /**
  * A cursor carries a rank, so long fields are truncated. A long value that fills these bytes ends a *section* of the

@@ -1,15 +1,15 @@
-import { compareBytes } from '../../base/bytes.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Executor } from '../../ports/executor.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import { PooledScan } from '../reads/pool/pooled-scan.js';
-import type { MorselJob, ScanPool } from '../reads/pool/scan-pool.js';
-import { keyAfter } from '../reads/user-keys.js';
-import { mergePartial, type Collector, type Task } from './collector.js';
-import type { QueryJobs } from './morsel-job.js';
-import type { Candidates, PlanRead } from './plan.js';
-import { SizeCollector } from './size-collector.js';
+import { compareBytes } from '../../base/bytes.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Executor } from '../../ports/executor.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import { PooledScan } from '../reads/pool/pooled-scan.ts';
+import type { MorselJob, ScanPool } from '../reads/pool/scan-pool.ts';
+import { keyAfter } from '../reads/user-keys.ts';
+import { mergePartial, type Collector, type Task } from './collector.ts';
+import type { QueryJobs } from './morsel-job.ts';
+import type { Candidates, PlanRead } from './plan.ts';
+import { SizeCollector } from './size-collector.ts';
 
 export interface ScanCandidatesOptions {
   readonly clock: Clock;

@@ -1,14 +1,14 @@
 // `cairn du` is an aggregate over keys: it sums their sizes by the next level of their names, and keeps the largest
 // values. A prefix may have millions of groups, so only the largest groups are counted (base/heavy-hitters.ts).
 
-import type { KeySizes, SizesJson } from '../../base/diagnosis-json.js';
-import { copyBytes } from '../../base/bytes.js';
-import { decodeText } from '../../base/decode-text.js';
-import { MAX_SIZE_GROUPS } from '../../base/diagnosis-json.js';
-import { HeavyHitters } from '../../base/heavy-hitters.js';
-import { namedBytes } from '../../encoding/codec/items/named-bytes.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import type { SizesRequest } from '../../encoding/json/query/request.js';
+import type { KeySizes, SizesJson } from '../../base/diagnosis-json.ts';
+import { copyBytes } from '../../base/bytes.ts';
+import { decodeText } from '../../base/decode-text.ts';
+import { MAX_SIZE_GROUPS } from '../../base/diagnosis-json.ts';
+import { HeavyHitters } from '../../base/heavy-hitters.ts';
+import { namedBytes } from '../../encoding/codec/items/named-bytes.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { SizesRequest } from '../../encoding/json/query/request.ts';
 
 /** A partial result consists of JSON lines. Names are bytes as latin1. */
 type Line =

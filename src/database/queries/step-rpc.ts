@@ -1,12 +1,12 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
-import { checkIndexes } from '../../encoding/codec/part-protocol.js';
-import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
-import { jsonCodec, type Rpc } from '../../replication/peers/rpc.js';
-import type { Task } from './collector.js';
-import type { Rank } from './rank.js';
-import type { Part } from './local-candidates.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { principalOf, rolesField, userField, type Principal } from '../../base/principal.ts';
+import { checkIndexes } from '../../encoding/codec/part-protocol.ts';
+import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { jsonCodec, type Rpc } from '../../replication/peers/rpc.ts';
+import type { Task } from './collector.ts';
+import type { Rank } from './rank.ts';
+import type { Part } from './local-candidates.ts';
 
 /** Asks a node to continue with a part for a bounded time. */
 export interface StepRequest extends Part {

@@ -1,14 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
-import { readReplicas } from '../reads/replica-reads/replica-read-server.js';
-import { PinCache } from '../reads/replica-reads/pin-cache.js';
-import { collectorOf, GroupCollector, type Collector } from './collector.js';
-import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.js';
-import type { QueryStats } from './query-options.js';
-import type { QuerySlices } from './query-slices.js';
-import { KEYS_AT_ONCE, openCandidates, type LocalCandidatesOptions } from './local-candidates.js';
-import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.js';
+import { CairnError } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.ts';
+import { readReplicas } from '../reads/replica-reads/replica-read-server.ts';
+import { PinCache } from '../reads/replica-reads/pin-cache.ts';
+import { collectorOf, GroupCollector, type Collector } from './collector.ts';
+import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.ts';
+import type { QueryStats } from './query-options.ts';
+import type { QuerySlices } from './query-slices.ts';
+import { KEYS_AT_ONCE, openCandidates, type LocalCandidatesOptions } from './local-candidates.ts';
+import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.ts';
 
 /** A step ends when it reaches either limit, or after STEP_MS. */
 export interface StepLimits {

@@ -3,14 +3,14 @@
 // port then tries the get again. That second try checks the rights again, and shows the record where the read has left
 // it, which is usually the memory of the block reader's thread.
 
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { RecordReceiver } from '../../storage/engine/point-read.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Key } from '../commands/key.js';
-import type { Confirmed } from './freshness.js';
-import { ReadConfirmation } from './read-confirmation.js';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { RecordReceiver } from '../../storage/engine/point-read.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Key } from '../commands/key.ts';
+import type { Confirmed } from './freshness.ts';
+import { ReadConfirmation } from './read-confirmation.ts';
 
 /** The evidence that a replica is current enough for a get (local-gets.ts). */
 export type Basis = 'alone' | Confirmed | ReadConfirmation;

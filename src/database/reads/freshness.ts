@@ -1,11 +1,11 @@
-import { wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
-import { errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { REVISIONS_PER_MS, REVISIONS_PER_MS_AHEAD, type Revision } from '../../base/times.js';
-import type { RoundTrips } from '../../replication/peers/round-trips.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { ReadTimestamps } from './timestamps/read-timestamps.js';
+import { wallMsAt, type ClockSteps } from '../../base/clock-steps.ts';
+import { errorOrThrow } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { REVISIONS_PER_MS, REVISIONS_PER_MS_AHEAD, type Revision } from '../../base/times.ts';
+import type { RoundTrips } from '../../replication/peers/round-trips.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { ReadTimestamps } from './timestamps/read-timestamps.ts';
 
 /**
  * A stale read starts the next round if the last one is older than this. It does not wait for it.

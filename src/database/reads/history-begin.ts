@@ -1,14 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import { storeBegin } from '../../replication/cluster/members/bootstrap.js';
-import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
-import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { Backoff } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { MirrorView } from './mirror-view.js';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import { storeBegin } from '../../replication/cluster/members/bootstrap.ts';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.ts';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { Backoff } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { MirrorView } from './mirror-view.ts';
 
 /** Shows the empty store, whenever that began. Clients ask for it to get all of the history. */
 const EMPTY_STORE: Revision = 1;

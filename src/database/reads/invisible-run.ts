@@ -1,5 +1,5 @@
-import { compareBytes } from '../../base/bytes.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
+import { compareBytes } from '../../base/bytes.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
 
 /** Long enough to pay for a new cursor, and short beside the time that a node waits for a step. */
 const MAX_RUN_MS = 100;

@@ -1,13 +1,13 @@
-import { copyBytes, equalRanges } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import type { PastVersion } from '../../encoding/codec/versions.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { isAbsentAt, isTombstone, recordExpiresAt } from '../../storage/lsm/record.js';
-import { makeRowKey } from '../../storage/lsm/row-key.js';
-import type { VersionsOptions, VersionsPage } from './scan.js';
-import { storedVersion } from './record-view.js';
-import { keyAfter } from './user-keys.js';
+import { copyBytes, equalRanges } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import type { PastVersion } from '../../encoding/codec/versions.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { isAbsentAt, isTombstone, recordExpiresAt } from '../../storage/lsm/record.ts';
+import { makeRowKey } from '../../storage/lsm/row-key.ts';
+import type { VersionsOptions, VersionsPage } from './scan.ts';
+import { storedVersion } from './record-view.ts';
+import { keyAfter } from './user-keys.ts';
 
 /** A page ends at one of these, but has at least one version. A version takes 5 us. */
 const MAX_VERSIONS = 250;

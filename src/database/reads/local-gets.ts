@@ -10,36 +10,36 @@
 // The *general path*, `readNewest`, runs a ReadIndex round of its own. It serves a locked key, a key that has only just
 // expired, and each attempt of the router after an error.
 
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import { xxHash32 } from '../../base/hash.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { partitionOf } from '../../base/placement.js';
-import type { Revision } from '../../base/times.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RevisionClock } from '../../replication/groups/revision-clock.js';
-import { isCorruption } from '../../storage/engine/damage/read-errors.js';
-import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
-import type { FoundRecord } from '../../storage/engine/point-read.js';
-import { isAbsentAt, isTombstone, recordExpiresAt } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { HashedKey, type Key } from '../commands/key.js';
-import type { OpenIntent } from '../transactions/open-record.js';
-import type { Transactions } from '../transactions/transactions.js';
-import { DiskRead, type Basis } from './disk-read.js';
-import type { Confirmed, Freshness } from './freshness.js';
-import type { MirrorView } from './mirror-view.js';
-import type { Confirmations } from './quorum-reads/confirmations.js';
-import { ReadConfirmation } from './read-confirmation.js';
-import { RecordView, storedVersion } from './record-view.js';
-import { replicaRemoved } from './replica-checks.js';
-import type { ReadOptions, TriedGet, TryOptions } from './scan.js';
-import type { ReadTimestamps } from './timestamps/read-timestamps.js';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { partitionOf } from '../../base/placement.ts';
+import type { Revision } from '../../base/times.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RevisionClock } from '../../replication/groups/revision-clock.ts';
+import { isCorruption } from '../../storage/engine/damage/read-errors.ts';
+import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.ts';
+import type { FoundRecord } from '../../storage/engine/point-read.ts';
+import { isAbsentAt, isTombstone, recordExpiresAt } from '../../storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { HashedKey, type Key } from '../commands/key.ts';
+import type { OpenIntent } from '../transactions/open-record.ts';
+import type { Transactions } from '../transactions/transactions.ts';
+import { DiskRead, type Basis } from './disk-read.ts';
+import type { Confirmed, Freshness } from './freshness.ts';
+import type { MirrorView } from './mirror-view.ts';
+import type { Confirmations } from './quorum-reads/confirmations.ts';
+import { ReadConfirmation } from './read-confirmation.ts';
+import { RecordView, storedVersion } from './record-view.ts';
+import { replicaRemoved } from './replica-checks.ts';
+import type { ReadOptions, TriedGet, TryOptions } from './scan.ts';
+import type { ReadTimestamps } from './timestamps/read-timestamps.ts';
 
 export interface LocalGetsOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock' | 'roundTrips'> {
   readonly revisionClock: RevisionClock;

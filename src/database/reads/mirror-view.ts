@@ -3,10 +3,10 @@
 // source up to which the mirror has everything. Rows above the watermark are still arriving, and stay
 // invisible. streams/mirror/ advances the watermark. This class shows it to reads and watches.
 
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 export interface Watermark {
   readonly revision: Revision;

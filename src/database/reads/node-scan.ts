@@ -1,28 +1,28 @@
-import { copyBytes } from '../../base/bytes.js';
-import { groupOf } from '../../base/key-groups.js';
-import { successorOfPrefix } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { PartRange } from '../../encoding/codec/part-protocol.js';
-import { MAX_TIMEOUT_SECONDS } from '../../encoding/json/query/request.js';
-import type { Engine } from '../../storage/engine/engine.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { groupOf } from '../../base/key-groups.ts';
+import { successorOfPrefix } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { PartRange } from '../../encoding/codec/part-protocol.ts';
+import { MAX_TIMEOUT_SECONDS } from '../../encoding/json/query/request.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
 import {
   LARGE_BLOCK_BYTES,
   type ScanKind,
   type SeekRange,
   type SeekReservation,
-} from '../../storage/engine/seek-memory.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { MAX_MEMORY_WAIT_MS } from '../../ports/memory-budget.js';
-import { MAX_PAGE_WAIT_MS } from '../../ports/response-memory.js';
-import type { SliceScheduler } from '../../ports/slice-scheduler.js';
-import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.js';
-import { CursorItem } from './record-view.js';
-import { InvisibleRun } from './invisible-run.js';
-import type { Scan, TakeItem } from './scan.js';
-import { Slice, type TimeSlice } from '../../ports/slice.js';
-import { keyAfter, rangeAfter } from './user-keys.js';
+} from '../../storage/engine/seek-memory.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { MAX_MEMORY_WAIT_MS } from '../../ports/memory-budget.ts';
+import { MAX_PAGE_WAIT_MS } from '../../ports/response-memory.ts';
+import type { SliceScheduler } from '../../ports/slice-scheduler.ts';
+import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.ts';
+import { CursorItem } from './record-view.ts';
+import { InvisibleRun } from './invisible-run.ts';
+import type { Scan, TakeItem } from './scan.ts';
+import { Slice, type TimeSlice } from '../../ports/slice.ts';
+import { keyAfter, rangeAfter } from './user-keys.ts';
 
 /** A cursor is closed when its reader has been idle for this long. */
 const IDLE_MS = 1_000;

@@ -1,7 +1,7 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Raft } from '../../replication/raft/raft.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Raft } from '../../replication/raft/raft.ts';
 
 export interface ConfirmationWaiter {
   /** Called after the confirmation has succeeded or failed. It may be called again for the same confirmation. */

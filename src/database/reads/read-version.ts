@@ -1,14 +1,14 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
-import { xxHash32 } from '../../base/hash.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { FoundRecord } from '../../storage/engine/point-read.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Group } from '../../replication/groups/group.js';
-import { mustBeKept } from '../../storage/engine/history-gone.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { storedVersion } from './record-view.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { FoundRecord } from '../../storage/engine/point-read.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { mustBeKept } from '../../storage/engine/history-gone.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import { storedVersion } from './record-view.ts';
 
 /**
  * Reads a key at a revision that is complete here and pinned; null if it is absent. Rejects with

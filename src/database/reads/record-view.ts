@@ -1,10 +1,10 @@
-import { copyBytes, NO_BYTES } from '../../base/bytes.js';
-import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
-import type { Revision } from '../../base/times.js';
-import { WordCopier } from '../../encoding/codec/items/word-copier.js';
-import type { ItemView, StoredVersion, VersionView } from '../../encoding/codec/versions.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
+import { copyBytes, NO_BYTES } from '../../base/bytes.ts';
+import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.ts';
+import type { Revision } from '../../base/times.ts';
+import { WordCopier } from '../../encoding/codec/items/word-copier.ts';
+import type { ItemView, StoredVersion, VersionView } from '../../encoding/codec/versions.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.ts';
 
 /** Reads a version in place, in a memtable or a block. One object serves many versions in turn. */
 export class RecordView implements VersionView {

@@ -1,14 +1,14 @@
 // What a scan does each time before it takes the memtables and tables of the local replicas.
 
-import { compareBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Gate } from '../transactions/intent-gate.js';
-import { mustBeKept } from '../../storage/engine/history-gone.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Gate } from '../transactions/intent-gate.ts';
+import { mustBeKept } from '../../storage/engine/history-gone.ts';
 
 export interface ReadReplicas {
   readonly engine: Pick<Engine, 'history'>;

@@ -1,7 +1,7 @@
-import { copyBytes, NO_BYTES } from '../../base/bytes.js';
-import type { ItemView, StoredItem } from '../../encoding/codec/versions.js';
-import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
-import type { ItemSource, TakeItem } from './scan.js';
+import { copyBytes, NO_BYTES } from '../../base/bytes.ts';
+import type { ItemView, StoredItem } from '../../encoding/codec/versions.ts';
+import { KeyBuffer } from '../../storage/lsm/key-buffer.ts';
+import type { ItemSource, TakeItem } from './scan.ts';
 
 /** Reads items into memory of their own. */
 export async function collectItems(source: ItemSource, limit: number, maxBytes: number): Promise<StoredItem[]> {

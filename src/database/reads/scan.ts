@@ -1,11 +1,11 @@
 // The options and results of reads, which the service and every layer below it share.
-import type { Revision } from '../../base/times.js';
-import type { PartRange } from '../../encoding/codec/part-protocol.js';
-import type { ItemView, PastVersion, StoredVersion } from '../../encoding/codec/versions.js';
-import type { Caller } from '../../ports/admission-queue.js';
-import type { ResponseMemory } from '../../ports/response-memory.js';
-import type { DiskRead } from './disk-read.js';
-import type { ReadConfirmation } from './read-confirmation.js';
+import type { Revision } from '../../base/times.ts';
+import type { PartRange } from '../../encoding/codec/part-protocol.ts';
+import type { ItemView, PastVersion, StoredVersion } from '../../encoding/codec/versions.ts';
+import type { Caller } from '../../ports/admission-queue.ts';
+import type { ResponseMemory } from '../../ports/response-memory.ts';
+import type { DiskRead } from './disk-read.ts';
+import type { ReadConfirmation } from './read-confirmation.ts';
 
 export type { Caller };
 

@@ -5,30 +5,30 @@
 // applied enough, otherwise on another node. It takes no locks. It waits only for the intents of
 // transactions that may have committed at or below its timestamp.
 
-import { copyBytes } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
-import { partitionOfRange } from '../../base/placement.js';
-import type { PartRange } from '../../encoding/codec/part-protocol.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import type { ResponseMemory } from '../../ports/response-memory.js';
-import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Clock } from '../../ports/clock.js';
-import { isCorruption } from '../../storage/engine/damage/read-errors.js';
-import type { Group } from '../../replication/groups/group.js';
-import { readAt, type TimestampPins } from './timestamp-pins.js';
-import type { ReplicaReads, WantedKey } from './replica-reads/replica-reads.js';
-import { ReplicaScan } from './replica-reads/replica-scan.js';
-import { ReplicaSource } from './replica-reads/replica-source.js';
-import { mustBeKept } from '../../storage/engine/history-gone.js';
-import { RecordView, VersionCopies } from './record-view.js';
-import { readVersion } from './read-version.js';
-import { TableReads, type TableReadsOptions } from './table-reads.js';
-import type { MultiGetResult, ReadOptions, Scan, ScanOptions } from './scan.js';
-import type { Gate } from '../transactions/intent-gate.js';
-import { keyName, type Key } from '../commands/key.js';
+import { copyBytes } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import type { PinnedTimestamp } from './timestamps/read-timestamps.ts';
+import { partitionOfRange } from '../../base/placement.ts';
+import type { PartRange } from '../../encoding/codec/part-protocol.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import type { ResponseMemory } from '../../ports/response-memory.ts';
+import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { isCorruption } from '../../storage/engine/damage/read-errors.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { readAt, type TimestampPins } from './timestamp-pins.ts';
+import type { ReplicaReads, WantedKey } from './replica-reads/replica-reads.ts';
+import { ReplicaScan } from './replica-reads/replica-scan.ts';
+import { ReplicaSource } from './replica-reads/replica-source.ts';
+import { mustBeKept } from '../../storage/engine/history-gone.ts';
+import { RecordView, VersionCopies } from './record-view.ts';
+import { readVersion } from './read-version.ts';
+import { TableReads, type TableReadsOptions } from './table-reads.ts';
+import type { MultiGetResult, ReadOptions, Scan, ScanOptions } from './scan.ts';
+import type { Gate } from '../transactions/intent-gate.ts';
+import { keyName, type Key } from '../commands/key.ts';
 
 export interface SnapshotReadsOptions extends Pick<TableReadsOptions, 'readChunk'> {
   readonly groups: readonly Group[];

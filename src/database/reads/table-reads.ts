@@ -1,10 +1,10 @@
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { SharedScan } from '../../storage/engine/shared-scan.js';
-import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
-import { indexesOf, type ReplicaReads } from './replica-reads/replica-reads.js';
-import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.js';
-import type { BackupChunk, ChunkRequest } from './backup-chunks/chunk-rpc.js';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { SharedScan } from '../../storage/engine/shared-scan.ts';
+import type { PinnedTimestamp } from './timestamps/read-timestamps.ts';
+import { indexesOf, type ReplicaReads } from './replica-reads/replica-reads.ts';
+import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.ts';
+import type { BackupChunk, ChunkRequest } from './backup-chunks/chunk-rpc.ts';
 
 /** A job stops when it has enough lines. A larger morsel thus costs little, and saves the seeks of a second morsel. */
 const MORSEL_BYTES_PER_LINE_BYTE = 4;

@@ -1,15 +1,15 @@
-import { wallMsAt } from '../../base/clock-steps.js';
-import { CairnError } from '../../base/errors.js';
-import { readTimestampAtMs, isoTime, revisionToMs, type Revision } from '../../base/times.js';
-import type { Clock } from '../../ports/clock.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { ReplicaReads } from './replica-reads/replica-reads.js';
-import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { sleep } from '../../ports/backoff.js';
-import type { HistoryBegin } from './history-begin.js';
-import { pinHistory } from '../../storage/engine/history-gone.js';
-import type { MirrorView } from './mirror-view.js';
+import { wallMsAt } from '../../base/clock-steps.ts';
+import { CairnError } from '../../base/errors.ts';
+import { readTimestampAtMs, isoTime, revisionToMs, type Revision } from '../../base/times.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { ReplicaReads } from './replica-reads/replica-reads.ts';
+import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { HistoryBegin } from './history-begin.ts';
+import { pinHistory } from '../../storage/engine/history-gone.ts';
+import type { MirrorView } from './mirror-view.ts';
 
 export interface TimestampPinsOptions {
   readonly host: GroupHost;

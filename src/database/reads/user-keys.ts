@@ -1,8 +1,8 @@
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { groupOf } from '../../base/key-groups.js';
-import { immediateSuccessor, successorOfPrefix } from '../../base/key-ranges.js';
-import type { PartRange } from '../../encoding/codec/part-protocol.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import { groupOf } from '../../base/key-groups.ts';
+import { immediateSuccessor, successorOfPrefix } from '../../base/key-ranges.ts';
+import type { PartRange } from '../../encoding/codec/part-protocol.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
 
 /** The next bound behind the longest key has a further byte. */
 export const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;

@@ -1,5 +1,5 @@
-import type { Outcome } from '../commands/command.js';
-import { Step, type Evaluation } from '../writes/step.js';
+import type { Outcome } from '../commands/command.ts';
+import { Step, type Evaluation } from '../writes/step.ts';
 
 /** Lets a partition check its writes with the newest schemas from here on. */
 export class AdoptStep extends Step {

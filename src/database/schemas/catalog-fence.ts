@@ -6,8 +6,8 @@
 // change. If other definitions account for all epochs above the fence, this definition has not changed. An application
 // can therefore declare all its indexes and schemas at once, without conflicts.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { schemaOf, type SchemaSet } from './schema-set.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { schemaOf, type SchemaSet } from './schema-set.ts';
 
 /** The fence of a client that repeats its requests. */
 export interface CatalogFence {

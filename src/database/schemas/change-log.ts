@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../../base/logger.js';
+import type { LogFields, Logger } from '../../base/logger.ts';
 
 /** Writes the log line for one call that changes a schema or an index. A call that changes nothing gets no line. */
 export class ChangeLog {

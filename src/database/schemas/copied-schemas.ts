@@ -1,9 +1,9 @@
 // A mirror has the schemas and indexes of its source, but numbers its indexes itself. An id names
 // rows, and after a forced promotion two sources may have used one id for different definitions.
 // So an index keeps its id, and its rows, for as long as its name and definition stay.
-import { isIndexDefinition, meaningOf, type NewIndex } from '../index-catalog/index-definitions.js';
-import { indexesInService, kindOfNewIndex } from '../index-catalog/conversion.js';
-import { isPrefixSchema, type PrefixSchema, type SchemaSet } from './schema-set.js';
+import { isIndexDefinition, meaningOf, type NewIndex } from '../index-catalog/index-definitions.ts';
+import { indexesInService, kindOfNewIndex } from '../index-catalog/conversion.ts';
+import { isPrefixSchema, type PrefixSchema, type SchemaSet } from './schema-set.ts';
 
 /** What a source tells its mirrors. */
 export interface CopiedSchemas {

@@ -1,11 +1,11 @@
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { CairnError, type Violation } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Executor } from '../../ports/executor.js';
-import type { PrefixRule } from './prefix-rule.js';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import { CairnError, type Violation } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { SchemaJobs } from '../../encoding/json/schema/jobs.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Executor } from '../../ports/executor.ts';
+import type { PrefixRule } from './prefix-rule.ts';
 
 /** A value that a worker must check. */
 export interface LongCheck {

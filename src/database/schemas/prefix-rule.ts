@@ -1,12 +1,12 @@
-import { startsWith } from '../../base/bytes.js';
-import { CairnError, type Violation } from '../../base/errors.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import { MAX_VIOLATIONS } from '../../encoding/json/schema/check-run.js';
-import { compileSchema } from '../../encoding/json/schema/compile.js';
-import type { Schema } from '../../encoding/json/schema/schema.js';
-import { WorkBudget } from '../../encoding/json/work-budget.js';
-import type { ValueToStore } from '../commands/state.js';
-import type { PrefixSchema } from './schema-set.js';
+import { startsWith } from '../../base/bytes.ts';
+import { CairnError, type Violation } from '../../base/errors.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import { MAX_VIOLATIONS } from '../../encoding/json/schema/check-run.ts';
+import { compileSchema } from '../../encoding/json/schema/compile.ts';
+import type { Schema } from '../../encoding/json/schema/schema.ts';
+import { WorkBudget } from '../../encoding/json/work-budget.ts';
+import type { ValueToStore } from '../commands/state.ts';
+import type { PrefixSchema } from './schema-set.ts';
 
 /** Longer values are checked in a worker. */
 const MAX_BYTES_HERE = 256 << 10;

@@ -1,8 +1,8 @@
-import type { Revision } from '../../base/times.js';
-import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
-import { isPrefixSchema, type PrefixSchema } from './schema-set.js';
+import type { Revision } from '../../base/times.ts';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
+import { isPrefixSchema, type PrefixSchema } from './schema-set.ts';
 
 /** What nodes ask each other about schemas. It is JSON, as it is rare. */
 export type SchemaRequest =

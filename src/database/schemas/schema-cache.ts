@@ -1,16 +1,16 @@
-import { CairnError, CorruptionError, type Violation } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { CLUSTER_DATA } from '../../storage/lsm/row-key.js';
-import type { Clock } from '../../ports/clock.js';
-import { IndexSet } from '../commands/index-set.js';
-import { systemKey, type Key } from '../commands/key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
-import { NOT_BEGUN, writeProgress } from '../index-catalog/index-progress.js';
-import type { LongChecks } from './long-checks.js';
-import { ruleFor, prefixRulesOf, type PrefixRule } from './prefix-rule.js';
-import type { SchemaSet } from './schema-set.js';
+import { CairnError, CorruptionError, type Violation } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { CLUSTER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { IndexSet } from '../commands/index-set.ts';
+import { systemKey, type Key } from '../commands/key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.ts';
+import { NOT_BEGUN, writeProgress } from '../index-catalog/index-progress.ts';
+import type { LongChecks } from './long-checks.ts';
+import { ruleFor, prefixRulesOf, type PrefixRule } from './prefix-rule.ts';
+import type { SchemaSet } from './schema-set.ts';
 
 /** A row in each partition has the epoch of the schemas that check its writes, in digits. */
 const NAME = Buffer.from('schemas');

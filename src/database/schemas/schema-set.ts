@@ -1,13 +1,13 @@
-import { CairnError } from '../../base/errors.js';
-import { TextValue } from '../../encoding/json/draft.js';
-import { equalValues } from '../../encoding/json/equal.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import type { Condition } from '../commands/condition.js';
-import { requireCondition } from '../commands/definition-condition.js';
-import type { IndexDefinition } from '../commands/index-rows.js';
-import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
-import { indexesInService, kindOfNewIndex, type IndexCatalog } from '../index-catalog/conversion.js';
-import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
+import { CairnError } from '../../base/errors.ts';
+import { TextValue } from '../../encoding/json/draft.ts';
+import { equalValues } from '../../encoding/json/equal.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
+import type { Condition } from '../commands/condition.ts';
+import { requireCondition } from '../commands/definition-condition.ts';
+import type { IndexDefinition } from '../commands/index-rows.ts';
+import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.ts';
+import { indexesInService, kindOfNewIndex, type IndexCatalog } from '../index-catalog/conversion.ts';
+import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.ts';
 
 /** In `warn` mode, values that violate the schema are stored and counted. */
 export const SCHEMA_MODES = ['enforce', 'warn'] as const;

@@ -3,26 +3,26 @@
 // compare-and-swap a barrier asks each partition to commit an entry that adopts the new epoch.
 // Later leaders read that row, and take no writes until they know the epoch (rule
 // schemas-never-go-back).
-import { CairnError } from '../../base/errors.js';
-import type { LogFields } from '../../base/logger.js';
-import type { Revision } from '../../base/times.js';
-import { barrier } from '../../replication/cluster/barrier.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
-import type { Setting, Settings } from '../../replication/cluster/settings.js';
-import type { Executor } from '../../ports/executor.js';
-import type { Condition } from '../commands/condition.js';
-import type { Writer } from '../writes/writer.js';
-import { AdoptStep } from './adopt-step.js';
-import { withCatalogFence, type CatalogFence } from './catalog-fence.js';
-import { ChangeLog } from './change-log.js';
-import { invalidSchema } from '../../encoding/json/schema/compile.js';
-import { foreignSyntaxOfSchema } from '../../encoding/json/schema/foreign-syntax.js';
-import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
-import { LongChecks } from './long-checks.js';
-import { SchemaCache } from './schema-cache.js';
-import { prefixRulesOf } from './prefix-rule.js';
-import { SCHEMAS_RPC, type SchemaResponse, type SchemaRequest } from './requests.js';
+import { CairnError } from '../../base/errors.ts';
+import type { LogFields } from '../../base/logger.ts';
+import type { Revision } from '../../base/times.ts';
+import { barrier } from '../../replication/cluster/barrier.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.ts';
+import type { Setting, Settings } from '../../replication/cluster/settings.ts';
+import type { Executor } from '../../ports/executor.ts';
+import type { Condition } from '../commands/condition.ts';
+import type { Writer } from '../writes/writer.ts';
+import { AdoptStep } from './adopt-step.ts';
+import { withCatalogFence, type CatalogFence } from './catalog-fence.ts';
+import { ChangeLog } from './change-log.ts';
+import { invalidSchema } from '../../encoding/json/schema/compile.ts';
+import { foreignSyntaxOfSchema } from '../../encoding/json/schema/foreign-syntax.ts';
+import type { SchemaJobs } from '../../encoding/json/schema/jobs.ts';
+import { LongChecks } from './long-checks.ts';
+import { SchemaCache } from './schema-cache.ts';
+import { prefixRulesOf } from './prefix-rule.ts';
+import { SCHEMAS_RPC, type SchemaResponse, type SchemaRequest } from './requests.ts';
 import {
   isOutdated,
   isSameSchema,
@@ -33,8 +33,8 @@ import {
   schemaOf,
   type PrefixSchema,
   type SchemaSet,
-} from './schema-set.js';
-import { Trial } from './trial.js';
+} from './schema-set.ts';
+import { Trial } from './trial.ts';
 
 export interface SchemasOptions extends ClusterContext {
   readonly setting: Setting<SchemaSet>;

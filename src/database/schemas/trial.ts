@@ -1,9 +1,9 @@
-import { copyBytes } from '../../base/bytes.js';
-import type { Violation } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { ItemSource } from '../reads/scan.js';
-import { CheckedValues, type LongCheck, type LongChecks } from './long-checks.js';
-import { ruleFor, type PrefixRule } from './prefix-rule.js';
+import { copyBytes } from '../../base/bytes.ts';
+import type { Violation } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ItemSource } from '../reads/scan.ts';
+import { CheckedValues, type LongCheck, type LongChecks } from './long-checks.ts';
+import { ruleFor, type PrefixRule } from './prefix-rule.ts';
 
 /** A stored value that would violate a schema. */
 export interface Misfit {

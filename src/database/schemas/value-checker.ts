@@ -1,14 +1,14 @@
-import type { CairnError, Violation } from '../../base/errors.js';
-import { spentSteps } from '../../encoding/json/work-budget.js';
-import type { IndexSet } from '../commands/index-set.js';
-import type { NeedsFetch, State, ValueToStore } from '../commands/state.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import type { ValueValidator } from '../writes/value-validator.js';
-import type { Key } from '../commands/key.js';
-import type { SchemaCache } from './schema-cache.js';
-import { CheckedValues, type LongCheck } from './long-checks.js';
-import { violationError, type PrefixRule } from './prefix-rule.js';
+import type { CairnError, Violation } from '../../base/errors.ts';
+import { spentSteps } from '../../encoding/json/work-budget.ts';
+import type { IndexSet } from '../commands/index-set.ts';
+import type { NeedsFetch, State, ValueToStore } from '../commands/state.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import type { ValueValidator } from '../writes/value-validator.ts';
+import type { Key } from '../commands/key.ts';
+import type { SchemaCache } from './schema-cache.ts';
+import { CheckedValues, type LongCheck } from './long-checks.ts';
+import { violationError, type PrefixRule } from './prefix-rule.ts';
 
 interface Warning {
   readonly rule: PrefixRule;

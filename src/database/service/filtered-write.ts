@@ -11,22 +11,22 @@
 // write to a file. The next step retries only the unfinished keys, and reports the error if it makes no progress.
 
 import { createHash } from 'node:crypto';
-import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.js';
-import type { FilteredWriteStepJson } from '../../base/filtered-write-json.js';
-import type { Revision } from '../../base/times.js';
-import { conditionsOf, timeBoundsOf } from '../../encoding/json/filter/filter.js';
-import { Matcher } from '../../encoding/json/filter/matcher.js';
-import { hasPosition } from '../../encoding/json/filter/path.js';
-import type { JsonText } from '../../encoding/json/json-text.js';
-import { MergePatch } from '../../encoding/json/merge-patch.js';
-import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.js';
-import type { QueryRequest } from '../../encoding/json/query/request.js';
-import type { SessionCall } from '../commands/command.js';
-import { MAX_QUERY_PAGE_BYTES } from '../queries/best-items.js';
-import { parseMatchPage, type Match, type MatchPage } from './match-page.js';
-import { MatchWrites, type MatchChange, type SlotOf, type WriteContext } from './match-writes.js';
-import { checkRunAge, slotsOfRequest, slotsOfRun } from './run-slots.js';
-import type { Service } from './service.js';
+import { CairnError, errorOrThrow, invalidRequest } from '../../base/errors.ts';
+import type { FilteredWriteStepJson } from '../../base/filtered-write-json.ts';
+import type { Revision } from '../../base/times.ts';
+import { conditionsOf, timeBoundsOf } from '../../encoding/json/filter/filter.ts';
+import { Matcher } from '../../encoding/json/filter/matcher.ts';
+import { hasPosition } from '../../encoding/json/filter/path.ts';
+import type { JsonText } from '../../encoding/json/json-text.ts';
+import { MergePatch } from '../../encoding/json/merge-patch.ts';
+import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.ts';
+import type { QueryRequest } from '../../encoding/json/query/request.ts';
+import type { SessionCall } from '../commands/command.ts';
+import { MAX_QUERY_PAGE_BYTES } from '../queries/best-items.ts';
+import { parseMatchPage, type Match, type MatchPage } from './match-page.ts';
+import { MatchWrites, type MatchChange, type SlotOf, type WriteContext } from './match-writes.ts';
+import { checkRunAge, slotsOfRequest, slotsOfRun } from './run-slots.ts';
+import type { Service } from './service.ts';
 
 export interface FilteredWrite extends MatchChange {
   /** Selects the keys. Its `limit` is the maximum number of keys in a step. */

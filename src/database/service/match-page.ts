@@ -2,8 +2,8 @@
 // block the main thread for much longer. The result keeps no value, because the step's writes can take seconds, and
 // only its query holds a permit.
 
-import type { Revision } from '../../base/times.js';
-import { JsonText } from '../../encoding/json/json-text.js';
+import type { Revision } from '../../base/times.ts';
+import { JsonText } from '../../encoding/json/json-text.ts';
 
 /** A version of a key that matches the filter. */
 export interface Match {

@@ -8,16 +8,16 @@
 // rejections too, and the first outcome alone decides whether the second write is sent. So all attempts send the same
 // writes, and an attempt that arrives late finds a record for each of them (rule returned-call-changes-nothing).
 
-import { CairnError, errorOrThrow, isVerdict, type ErrorCode } from '../../base/errors.js';
-import type { KeyFailure } from '../../base/filtered-write-json.js';
-import type { Revision } from '../../base/times.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Delete, Outcome, Patch, SessionCall } from '../commands/command.js';
-import { hashKey } from '../commands/key.js';
-import type { Caller } from '../reads/scan.js';
-import type { Match } from './match-page.js';
-import type { Service } from './service.js';
+import { CairnError, errorOrThrow, isVerdict, type ErrorCode } from '../../base/errors.ts';
+import type { KeyFailure } from '../../base/filtered-write-json.ts';
+import type { Revision } from '../../base/times.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Delete, Outcome, Patch, SessionCall } from '../commands/command.ts';
+import { hashKey } from '../commands/key.ts';
+import type { Caller } from '../reads/scan.ts';
+import type { Match } from './match-page.ts';
+import type { Service } from './service.ts';
 
 export interface MatchChange {
   /** The query's filter as JSON text. */

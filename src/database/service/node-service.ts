@@ -1,20 +1,20 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Reads } from '../reads/open-reads.js';
-import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { FoundRecord } from '../../storage/engine/point-read.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Group } from '../../replication/groups/group.js';
-import { overtaken } from '../reads/timestamps/all-reached.js';
-import type { HistoryBegin } from '../reads/history-begin.js';
-import type { MirrorView } from '../reads/mirror-view.js';
-import { SnapshotReads } from '../reads/snapshot-reads.js';
-import { listVersions } from '../reads/key-versions.js';
-import type { LocalGets } from '../reads/local-gets.js';
-import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
-import type { LocalService, NodeStatus, Readiness } from './service.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { Reads } from '../reads/open-reads.ts';
+import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { FoundRecord } from '../../storage/engine/point-read.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { overtaken } from '../reads/timestamps/all-reached.ts';
+import type { HistoryBegin } from '../reads/history-begin.ts';
+import type { MirrorView } from '../reads/mirror-view.ts';
+import { SnapshotReads } from '../reads/snapshot-reads.ts';
+import { listVersions } from '../reads/key-versions.ts';
+import type { LocalGets } from '../reads/local-gets.ts';
+import type { StoredVersion, VersionView } from '../../encoding/codec/versions.ts';
+import type { LocalService, NodeStatus, Readiness } from './service.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -24,16 +24,16 @@ import type {
   TryOptions,
   VersionsOptions,
   VersionsPage,
-} from '../reads/scan.js';
-import type { Command, Done, Txn } from '../commands/command.js';
-import { comparedRanges } from '../commands/range-compare.js';
-import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.js';
-import { hashKey, type Key } from '../commands/key.js';
-import type { Transactions } from '../transactions/transactions.js';
-import type { Repeat } from '../writes/discarded-writes.js';
-import type { Writer } from '../writes/writer.js';
-import { shownVersion } from '../reads/read-version.js';
-import type { TableReads } from '../reads/table-reads.js';
+} from '../reads/scan.ts';
+import type { Command, Done, Txn } from '../commands/command.ts';
+import { comparedRanges } from '../commands/range-compare.ts';
+import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.ts';
+import { hashKey, type Key } from '../commands/key.ts';
+import type { Transactions } from '../transactions/transactions.ts';
+import type { Repeat } from '../writes/discarded-writes.ts';
+import type { Writer } from '../writes/writer.ts';
+import { shownVersion } from '../reads/read-version.ts';
+import type { TableReads } from '../reads/table-reads.ts';
 
 export interface NodeServiceOptions
   extends TimestampPinsOptions, Pick<Reads, 'localGets' | 'replicaReads' | 'readChunk'> {

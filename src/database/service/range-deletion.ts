@@ -1,14 +1,14 @@
-import { copyBytes } from '../../base/bytes.js';
-import { errorOrThrow, invalidRequest, CairnError } from '../../base/errors.js';
-import { without, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Clock } from '../../ports/clock.js';
-import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
-import type { Outcome } from '../commands/command.js';
-import { deletedBy } from '../commands/delete-unchanged.js';
-import { hashKey, type Key } from '../commands/key.js';
-import type { Service } from './service.js';
-import type { Caller, Scan, ScanOptions } from '../reads/scan.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { errorOrThrow, invalidRequest, CairnError } from '../../base/errors.ts';
+import { without, type KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { KeyBuffer } from '../../storage/lsm/key-buffer.ts';
+import type { Outcome } from '../commands/command.ts';
+import { deletedBy } from '../commands/delete-unchanged.ts';
+import { hashKey, type Key } from '../commands/key.ts';
+import type { Service } from './service.ts';
+import type { Caller, Scan, ScanOptions } from '../reads/scan.ts';
 
 /** Deletes the keys in [startKey, endKey) that have not changed since a revision. */
 export interface RangeDeletion {

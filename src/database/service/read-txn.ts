@@ -1,12 +1,12 @@
-import { errorOrThrow } from '../../base/errors.js';
-import type { Answer, KeyCompare, Txn } from '../commands/command.js';
-import { TXN_SPEC } from '../commands/txn.js';
-import { keyName, type Key } from '../commands/key.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
-import { inList } from '../commands/evaluate-txn.js';
-import { answerOf, txnAnswer, TxnView } from '../commands/txn-view.js';
-import type { FoundContent } from '../commands/content.js';
+import { errorOrThrow } from '../../base/errors.ts';
+import type { Answer, KeyCompare, Txn } from '../commands/command.ts';
+import { TXN_SPEC } from '../commands/txn.ts';
+import { keyName, type Key } from '../commands/key.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import type { MultiGetResult, ReadOptions } from '../reads/scan.ts';
+import { inList } from '../commands/evaluate-txn.ts';
+import { answerOf, txnAnswer, TxnView } from '../commands/txn-view.ts';
+import type { FoundContent } from '../commands/content.ts';
 
 /** Keys that are read at a time. Only their values and the results are in memory. */
 const KEYS_AT_ONCE = 64;

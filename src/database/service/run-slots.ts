@@ -12,12 +12,12 @@
 // its *origin*. The origin names the cluster and its last promotion, because a forced promotion loses records.
 
 import { createHash } from 'node:crypto';
-import { invalidRequest } from '../../base/errors.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import { SESSION_CLIENT_BYTES } from '../../encoding/codec/client-hot-codec.js';
-import type { Random } from '../../ports/random.js';
-import type { SessionCall } from '../commands/command.js';
-import type { MatchChange, SlotOf } from './match-writes.js';
+import { invalidRequest } from '../../base/errors.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import { SESSION_CLIENT_BYTES } from '../../encoding/codec/client-hot-codec.ts';
+import type { Random } from '../../ports/random.ts';
+import type { SessionCall } from '../commands/command.ts';
+import type { MatchChange, SlotOf } from './match-writes.ts';
 
 /** The records of sessions are kept an hour longer, which allows a repeated run to be slower than the first run. */
 const MAX_RUN_AGE = 24 * 3_600_000 * REVISIONS_PER_MS;

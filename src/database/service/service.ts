@@ -6,17 +6,17 @@
 // `GuardedService` (access/) checks the user's rights, `RoutedService` finds the node that can
 // serve a call, and `NodeService` serves it from this node's replicas.
 
-import type { ClockSteps } from '../../base/clock-steps.js';
-import type { StorageSizes } from '../../base/cluster-json.js';
-import type { EncryptionStatus } from '../../base/encryption-status.js';
-import type { CairnError } from '../../base/errors.js';
-import type { Slowness } from '../../base/slowness.js';
-import type { Revision } from '../../base/times.js';
-import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
-import type { Command, Done } from '../commands/command.js';
-import type { Key } from '../commands/key.js';
-import type { AnyRequest } from '../../encoding/json/query/request.js';
-import type { QueryOptions } from '../queries/query-options.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import type { StorageSizes } from '../../base/cluster-json.ts';
+import type { EncryptionStatus } from '../../base/encryption-status.ts';
+import type { CairnError } from '../../base/errors.ts';
+import type { Slowness } from '../../base/slowness.ts';
+import type { Revision } from '../../base/times.ts';
+import type { StoredVersion, VersionView } from '../../encoding/codec/versions.ts';
+import type { Command, Done } from '../commands/command.ts';
+import type { Key } from '../commands/key.ts';
+import type { AnyRequest } from '../../encoding/json/query/request.ts';
+import type { QueryOptions } from '../queries/query-options.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -26,12 +26,12 @@ import type {
   TryOptions,
   VersionsOptions,
   VersionsPage,
-} from '../reads/scan.js';
-import type { Watch } from '../watch/watch.js';
-import type { WatchOptions } from '../watch/watches.js';
-import type { IntegrityJson } from '../../base/integrity-json.js';
-import type { RecentRefusals } from './routing/recent-refusals.js';
-import type { Repeat } from '../writes/discarded-writes.js';
+} from '../reads/scan.ts';
+import type { Watch } from '../watch/watch.ts';
+import type { WatchOptions } from '../watch/watches.ts';
+import type { IntegrityJson } from '../../base/integrity-json.ts';
+import type { RecentRefusals } from './routing/recent-refusals.ts';
+import type { Repeat } from '../writes/discarded-writes.ts';
 
 /**
  * All that the protocols offer. HTTP and TCP adapters decode requests, call the service and encode

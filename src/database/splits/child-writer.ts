@@ -1,9 +1,9 @@
-import { xxHash32 } from '../../base/hash.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { ALL_CHILDREN, NO_CHILD, type RoutedRow, type RowRouter } from '../../storage/engine/jobs/split-slice.js';
-import { MAX_USER_KEY_BYTES, spaceOf } from '../../storage/lsm/row-key.js';
+import { xxHash32 } from '../../base/hash.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { ALL_CHILDREN, NO_CHILD, type RoutedRow, type RowRouter } from '../../storage/engine/jobs/split-slice.ts';
+import { MAX_USER_KEY_BYTES, spaceOf } from '../../storage/lsm/row-key.ts';
 
 /** A row of a log entry, as a router sees it. */
 class EntryRow extends RowReader implements RoutedRow {

@@ -1,14 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import type { CopyProgress } from '../../base/split-json.js';
-import { isOutOfSpace } from '../../ports/disk.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
-import { RETRIES } from '../../storage/lsm/row-key.js';
-import { FIRST_WRITE_PREFIX } from '../writes/idempotency/row-placement.js';
-import { EngineClosing } from '../../storage/engine/retry.js';
-import { LocalCopy, type LocalCopyOptions } from './local-copy.js';
-import type { NodeReport } from './requests.js';
-import type { SplitTuning } from './tuning.js';
+import { CairnError } from '../../base/errors.ts';
+import type { CopyProgress } from '../../base/split-json.ts';
+import { isOutOfSpace } from '../../ports/disk.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { PreparedSplit } from '../../replication/cluster/members/split-state.ts';
+import { RETRIES } from '../../storage/lsm/row-key.ts';
+import { FIRST_WRITE_PREFIX } from '../writes/idempotency/row-placement.ts';
+import { EngineClosing } from '../../storage/engine/retry.ts';
+import { LocalCopy, type LocalCopyOptions } from './local-copy.ts';
+import type { NodeReport } from './requests.ts';
+import type { SplitTuning } from './tuning.ts';
 
 export interface ChildrenOptions extends LocalCopyOptions, Pick<ClusterContext, 'logger'> {
   readonly foundingPartitions: number;

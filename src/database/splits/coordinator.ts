@@ -1,13 +1,13 @@
-import { CairnError, errorOrThrow, splitRefused } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
-import type { Membership } from '../../replication/cluster/members/membership.js';
-import { pendingSplit, type SplitState } from '../../replication/cluster/members/split-state.js';
-import type { Setting, Settings } from '../../replication/cluster/settings.js';
-import type { SplitPolicy } from './policy.js';
-import type { NodeReport } from './requests.js';
-import { askNode, askNodes, prepareSwitch, type SwitchAttemptOptions } from './switch-attempt.js';
+import { CairnError, errorOrThrow, splitRefused } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.ts';
+import type { Membership } from '../../replication/cluster/members/membership.ts';
+import { pendingSplit, type SplitState } from '../../replication/cluster/members/split-state.ts';
+import type { Setting, Settings } from '../../replication/cluster/settings.ts';
+import type { SplitPolicy } from './policy.ts';
+import type { NodeReport } from './requests.ts';
+import { askNode, askNodes, prepareSwitch, type SwitchAttemptOptions } from './switch-attempt.ts';
 
 export interface SplitCoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterContext, 'logger'> {
   readonly clusterMap: Setting<ClusterMap>;

@@ -1,17 +1,17 @@
-import { CairnError } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { PartitionLayout } from '../../base/placement.js';
-import type { Executor } from '../../ports/executor.js';
-import { Slice } from '../../ports/slice.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import type { ChildTables, ParentReplica } from '../../storage/engine/split/child-tables.js';
-import type { Log } from '../../storage/log/log.js';
-import { ChildWriter } from './child-writer.js';
-import { LogFollower } from './log-follower.js';
-import { ChildRouter } from './row-routing.js';
-import type { SplitJobs } from './split-job.js';
+import { CairnError } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { PartitionLayout } from '../../base/placement.ts';
+import type { Executor } from '../../ports/executor.ts';
+import { Slice } from '../../ports/slice.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import type { ChildTables, ParentReplica } from '../../storage/engine/split/child-tables.ts';
+import type { Log } from '../../storage/log/log.ts';
+import { ChildWriter } from './child-writer.ts';
+import { LogFollower } from './log-follower.ts';
+import { ChildRouter } from './row-routing.ts';
+import type { SplitJobs } from './split-job.ts';
 
 /** The memory for log entries, for all parents together. It is used twice: for recent entries, and for reads. */
 const CATCH_UP_BYTES = 4 << 20;

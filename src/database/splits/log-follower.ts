@@ -1,13 +1,13 @@
-import { CairnError } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { TimeSlice } from '../../ports/slice.js';
-import { asEntries } from '../../replication/groups/entry-kinds.js';
-import type { Group } from '../../replication/groups/group.js';
-import { entryBytes, type Entry } from '../../replication/raft/entry.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Log } from '../../storage/log/log.js';
+import { CairnError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { TimeSlice } from '../../ports/slice.ts';
+import { asEntries } from '../../replication/groups/entry-kinds.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { entryBytes, type Entry } from '../../replication/raft/entry.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Log } from '../../storage/log/log.ts';
 
 const PRESSURE_PAUSE_MS = 20;
 

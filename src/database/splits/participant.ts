@@ -1,31 +1,31 @@
-import { CairnError, splitRefused } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { CopyProgress } from '../../base/split-json.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { Timer } from '../../ports/clock.js';
-import { isOutOfSpace, type Disk } from '../../ports/disk.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
-import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { commitPreparedSplit, storePreparedSplit } from '../../replication/cluster/members/prepared-split.js';
+import { CairnError, splitRefused } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { CopyProgress } from '../../base/split-json.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { isOutOfSpace, type Disk } from '../../ports/disk.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.ts';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { commitPreparedSplit, storePreparedSplit } from '../../replication/cluster/members/prepared-split.ts';
 import {
   abortedUpTo,
   holdsMoves,
   pendingSplit,
   type PreparedSplit,
   type Seal,
-} from '../../replication/cluster/members/split-state.js';
-import type { Setting, Settings } from '../../replication/cluster/settings.js';
-import type { Group } from '../../replication/groups/group.js';
-import { decodeConfiguration, encodeConfiguration } from '../../replication/raft/configuration-codec.js';
-import { isDirectoryOf } from '../../replication/raft/configuration.js';
-import { NO_MEMBER, type MemberId } from '../../replication/raft/entry.js';
-import type { Transactions } from '../transactions/transactions.js';
-import type { Writer } from '../writes/writer.js';
-import { Children, type ChildrenOptions } from './children.js';
-import type { LocalCopy } from './local-copy.js';
-import type { StepRequest, StepResponse } from './requests.js';
-import { SealStep, type Seals } from './seals.js';
+} from '../../replication/cluster/members/split-state.ts';
+import type { Setting, Settings } from '../../replication/cluster/settings.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../replication/raft/configuration-codec.ts';
+import { isDirectoryOf } from '../../replication/raft/configuration.ts';
+import { NO_MEMBER, type MemberId } from '../../replication/raft/entry.ts';
+import type { Transactions } from '../transactions/transactions.ts';
+import type { Writer } from '../writes/writer.ts';
+import { Children, type ChildrenOptions } from './children.ts';
+import type { LocalCopy } from './local-copy.ts';
+import type { StepRequest, StepResponse } from './requests.ts';
+import { SealStep, type Seals } from './seals.ts';
 
 /** A reopening reads this much of the log in a few milliseconds. */
 const SHORT_SEGMENT_BYTES = 1 << 20;

@@ -2,12 +2,12 @@
 // child gets all idempotency records, and the keys of one hash tag stay together. So a node samples the tables of its
 // large replicas, and counts only the live rows that a split would divide (rule splits-follow-growth).
 
-import { errorOrThrow } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import { DiskError } from '../../ports/disk.js';
-import { Slice } from '../../ports/slice.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
+import { errorOrThrow } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { DiskError } from '../../ports/disk.ts';
+import { Slice } from '../../ports/slice.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
 import {
   EXPIRIES,
   INDEXES,
@@ -16,9 +16,9 @@ import {
   readSpace,
   SPACE_BYTES,
   USER_DATA,
-} from '../../storage/lsm/row-key.js';
-import { ChildRouter } from './row-routing.js';
-import type { SplitTuning } from './tuning.js';
+} from '../../storage/lsm/row-key.ts';
+import { ChildRouter } from './row-routing.ts';
+import type { SplitTuning } from './tuning.ts';
 
 interface SizeOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock'> {
   readonly splitTuning: SplitTuning;

@@ -3,13 +3,13 @@
 // leader of the meta group decides from the reports of all nodes. It times the waits on its monotonic clock, so a new
 // leader begins them again.
 
-import { MAX_PARTITIONS } from '../../base/split-json.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { ClusterMap, MapNode } from '../../replication/cluster/members/cluster-map.js';
-import { balancedPartitionCount } from '../../replication/cluster/members/partition-count.js';
-import type { SplitPlan, SplitState } from '../../replication/cluster/members/split-state.js';
-import type { NodeReport } from './requests.js';
-import type { SplitTuning } from './tuning.js';
+import { MAX_PARTITIONS } from '../../base/split-json.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { ClusterMap, MapNode } from '../../replication/cluster/members/cluster-map.ts';
+import { balancedPartitionCount } from '../../replication/cluster/members/partition-count.ts';
+import type { SplitPlan, SplitState } from '../../replication/cluster/members/split-state.ts';
+import type { NodeReport } from './requests.ts';
+import type { SplitTuning } from './tuning.ts';
 
 const MAX_CACHED_COUNTS = 8;
 

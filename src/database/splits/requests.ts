@@ -1,8 +1,8 @@
-import type { NodeSplitProgress, SplitProgress } from '../../base/split-json.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
-import type { Seal } from '../../replication/cluster/members/split-state.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
+import type { NodeSplitProgress, SplitProgress } from '../../base/split-json.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.ts';
+import type { Seal } from '../../replication/cluster/members/split-state.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
 
 /** What an operator asks the leader of the meta group. */
 export type SplitRequest =

@@ -1,13 +1,13 @@
 // Says for each kind of row which children of a partition get it (rule children-equal-their-parent). A new kind of row
 // needs a case here.
 
-import { equalRanges } from '../../base/bytes.js';
-import { CorruptionError } from '../../base/errors.js';
-import { etcdPartition } from '../../base/etcd-keys.js';
-import { xxHash32 } from '../../base/hash.js';
-import { partitionOf, type PartitionLayout } from '../../base/placement.js';
-import { ALL_CHILDREN, NO_CHILD, type RoutedRow, type RowRouter } from '../../storage/engine/jobs/split-slice.js';
-import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.js';
+import { equalRanges } from '../../base/bytes.ts';
+import { CorruptionError } from '../../base/errors.ts';
+import { etcdPartition } from '../../base/etcd-keys.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { partitionOf, type PartitionLayout } from '../../base/placement.ts';
+import { ALL_CHILDREN, NO_CHILD, type RoutedRow, type RowRouter } from '../../storage/engine/jobs/split-slice.ts';
+import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.ts';
 import {
   ATTACHMENTS,
   CLUSTER_DATA,
@@ -18,10 +18,10 @@ import {
   TRANSACTIONS,
   USER_DATA,
   writeSpace,
-} from '../../storage/lsm/row-key.js';
-import { EXPIRY_PARTITION_AT } from '../commands/expiry-rows.js';
-import { keyOfIndexRow } from '../commands/index-rows.js';
-import { PROGRESS_PARTITION_AT } from '../index-catalog/index-progress.js';
+} from '../../storage/lsm/row-key.ts';
+import { EXPIRY_PARTITION_AT } from '../commands/expiry-rows.ts';
+import { keyOfIndexRow } from '../commands/index-rows.ts';
+import { PROGRESS_PARTITION_AT } from '../index-catalog/index-progress.ts';
 import {
   FIRST_WRITE_PREFIX,
   firstWritePartitionOf,
@@ -31,7 +31,7 @@ import {
   RESERVATION_COUNTS,
   RESERVATION_PREFIX,
   reservationPartitionOf,
-} from '../writes/idempotency/row-placement.js';
+} from '../writes/idempotency/row-placement.ts';
 
 /** The key of a partition's seal row. */
 export const SEAL_NAME: Uint8Array = Buffer.from('split-seal');

@@ -2,16 +2,16 @@
 // index (rule nothing-follows-a-seal). Its leader appends a *seal*: a row with the number of the attempt to switch. Every
 // leader, also a later one, refuses writes until it knows that this attempt was aborted.
 
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Group } from '../../replication/groups/group.js';
-import { CLUSTER_DATA } from '../../storage/lsm/row-key.js';
-import type { Outcome } from '../commands/command.js';
-import { systemKey, type Key } from '../commands/key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
-import { changesUserKeysAnew, Step, type Evaluation, type Work } from '../writes/step.js';
-import type { WriteGuard } from '../writes/writer.js';
-import { SEAL_NAME } from './row-routing.js';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { CLUSTER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Outcome } from '../commands/command.ts';
+import { systemKey, type Key } from '../commands/key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.ts';
+import { changesUserKeysAnew, Step, type Evaluation, type Work } from '../writes/step.ts';
+import type { WriteGuard } from '../writes/writer.ts';
+import { SEAL_NAME } from './row-routing.ts';
 
 /** The payload of the row is the number of the attempt, in digits. */
 const SEAL_KEY: Key = systemKey(SEAL_NAME);

@@ -1,8 +1,8 @@
-import type { PartitionLayout } from '../../base/placement.js';
-import type { SyncDisk } from '../../ports/disk.js';
-import type { Random } from '../../ports/random.js';
-import { splitSliceSteps, type SplitSliceInput, type SplitSliceOutput } from '../../storage/engine/jobs/split-slice.js';
-import { ChildRouter } from './row-routing.js';
+import type { PartitionLayout } from '../../base/placement.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
+import type { Random } from '../../ports/random.ts';
+import { splitSliceSteps, type SplitSliceInput, type SplitSliceOutput } from '../../storage/engine/jobs/split-slice.ts';
+import { ChildRouter } from './row-routing.ts';
 
 export interface SplitJobInput extends SplitSliceInput {
   readonly layout: PartitionLayout;

@@ -1,9 +1,9 @@
-import { CairnError, splitRefused } from '../../base/errors.js';
-import type { CopyProgress, PlannedSplitJson, SplitProgress, SplitSpace, SplitStatus } from '../../base/split-json.js';
-import type { Timer } from '../../ports/clock.js';
-import { every, everyOnMetaLeader, everyWhenIdle } from '../../replication/cluster/jobs.js';
-import { checkFence, RpcEndpoint, type Fenced } from '../../replication/cluster/leader-rpc.js';
-import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
+import { CairnError, splitRefused } from '../../base/errors.ts';
+import type { CopyProgress, PlannedSplitJson, SplitProgress, SplitSpace, SplitStatus } from '../../base/split-json.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { every, everyOnMetaLeader, everyWhenIdle } from '../../replication/cluster/jobs.ts';
+import { checkFence, RpcEndpoint, type Fenced } from '../../replication/cluster/leader-rpc.ts';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.ts';
 import {
   checkSplitTarget,
   committedCount,
@@ -11,13 +11,13 @@ import {
   pendingSplit,
   type SplitPlan,
   type SplitState,
-} from '../../replication/cluster/members/split-state.js';
-import { bytesForCopy } from './children.js';
-import { SplitCoordinator, MIRROR_PROBLEM, type SplitCoordinatorOptions } from './coordinator.js';
-import { Participant, type ParticipantOptions } from './participant.js';
-import { findLargePartitions } from './partition-sizes.js';
-import { SplitPolicy } from './policy.js';
-import { SPLIT_RPC, SPLIT_STEP, type SplitRequest } from './requests.js';
+} from '../../replication/cluster/members/split-state.ts';
+import { bytesForCopy } from './children.ts';
+import { SplitCoordinator, MIRROR_PROBLEM, type SplitCoordinatorOptions } from './coordinator.ts';
+import { Participant, type ParticipantOptions } from './participant.ts';
+import { findLargePartitions } from './partition-sizes.ts';
+import { SplitPolicy } from './policy.ts';
+import { SPLIT_RPC, SPLIT_STEP, type SplitRequest } from './requests.ts';
 
 export type SplitsOptions = ParticipantOptions & Omit<SplitCoordinatorOptions, 'steps' | 'policy'>;
 

@@ -1,13 +1,13 @@
-import { errorOrThrow, splitRefused } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { Backoff } from '../../ports/backoff.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
-import type { Seal } from '../../replication/cluster/members/split-state.js';
-import type { StepRequest, StepResponse } from './requests.js';
-import type { SplitTuning } from './tuning.js';
+import { errorOrThrow, splitRefused } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { Backoff } from '../../ports/backoff.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { RpcEndpoint } from '../../replication/cluster/leader-rpc.ts';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.ts';
+import type { Seal } from '../../replication/cluster/members/split-state.ts';
+import type { StepRequest, StepResponse } from './requests.ts';
+import type { SplitTuning } from './tuning.ts';
 
 const SEAL_PAUSES_MS = [5, 50] as const;
 

@@ -5,9 +5,9 @@
 // So a participant first gets a share of the limits. If that is too little, it writes no intent, and the coordinator
 // asks again with the full limits. Only a few participants of an attempt get them.
 
-import { CairnError } from '../../base/errors.js';
-import { MAX_PART_READ_BYTES, MAX_PATCH_BYTES, MAX_READ_BYTES } from '../commands/effort.js';
-import type { LiveAttempt } from './attempt.js';
+import { CairnError } from '../../base/errors.ts';
+import { MAX_PART_READ_BYTES, MAX_PATCH_BYTES, MAX_READ_BYTES } from '../commands/effort.ts';
+import type { LiveAttempt } from './attempt.ts';
 
 /** In the order of the enum Allowance of proto/peer.proto, which describes them. */
 export const ALLOWANCES = ['final-share', 'first-share', 'full'] as const;

@@ -1,8 +1,8 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Outcome, Retry, Txn } from '../commands/command.js';
-import type { Idempotency } from '../writes/idempotency/idempotency.js';
-import type { NeedsFetch } from '../commands/state.js';
-import { Step, type Evaluation } from '../writes/step.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Outcome, Retry, Txn } from '../commands/command.ts';
+import type { Idempotency } from '../writes/idempotency/idempotency.ts';
+import type { NeedsFetch } from '../commands/state.ts';
+import { Step, type Evaluation } from '../writes/step.ts';
 
 /** The outcome of an `AnswerStep` for a transaction that was not answered before. */
 export const NOT_ANSWERED: Outcome = { revision: 0 };

@@ -1,6 +1,6 @@
-import type { KeyIdentity } from '../../base/small-map.js';
-import type { Revision } from '../../base/times.js';
-import type { Age } from '../writes/step.js';
+import type { KeyIdentity } from '../../base/small-map.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Age } from '../writes/step.ts';
 
 /**
  * One attempt of a transaction. Only the leader that `primary` had in `term` can commit it. No two attempts

@@ -1,4 +1,4 @@
-import type { Key } from '../commands/key.js';
+import type { Key } from '../commands/key.ts';
 
 /** A power of two. */
 const SLOTS = 4096;

@@ -1,10 +1,10 @@
-import { SmallMap } from '../../base/small-map.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import type { Outcome } from '../commands/command.js';
-import { Step, type Evaluation } from '../writes/step.js';
-import { ATTEMPTS, type Attempt } from './attempt.js';
-import { recordKey } from './records.js';
+import { SmallMap } from '../../base/small-map.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { TRANSACTIONS } from '../../storage/lsm/row-key.ts';
+import type { Outcome } from '../commands/command.ts';
+import { Step, type Evaluation } from '../writes/step.ts';
+import { ATTEMPTS, type Attempt } from './attempt.ts';
+import { recordKey } from './records.ts';
 
 interface OfPrimary {
   readonly attempts: SmallMap<Attempt, Attempt>;

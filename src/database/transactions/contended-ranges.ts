@@ -5,14 +5,14 @@
 // a time (txn-queue.ts). Most rivals have lost by then: an earlier rival has changed the range that they have read. The
 // coordinator remembers these changes, and such a rival fails without asking the partitions of its ranges.
 
-import { etcdPartition } from '../../base/etcd-keys.js';
-import { contains, covers, disjoint, encloses, immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
-import { copyBytes } from '../../base/bytes.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import type { Answer, Txn } from '../commands/command.js';
-import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
-import { writtenKeysOf } from '../commands/txn.js';
+import { etcdPartition } from '../../base/etcd-keys.ts';
+import { contains, covers, disjoint, encloses, immediateSuccessor, type KeyRange } from '../../base/key-ranges.ts';
+import { copyBytes } from '../../base/bytes.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Answer, Txn } from '../commands/command.ts';
+import { NO_RANGES, comparedRanges } from '../commands/range-compare.ts';
+import { writtenKeysOf } from '../commands/txn.ts';
 
 /** A forgotten change only costs a rival a full attempt. */
 const MAX_CHANGES = 256;

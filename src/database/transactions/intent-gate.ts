@@ -7,16 +7,16 @@
 // old MVCC version without waiting. If the transaction has committed or is over, the reader has the
 // intent resolved and reads again.
 
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Attempt } from './attempt.js';
-import type { OpenRecords } from './open-records.js';
-import type { Outcomes } from './outcomes.js';
-import type { AttemptOutcome, ResolveRequest } from './rpcs.js';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Attempt } from './attempt.ts';
+import type { OpenRecords } from './open-records.ts';
+import type { Outcomes } from './outcomes.ts';
+import type { AttemptOutcome, ResolveRequest } from './rpcs.ts';
 
 export interface IntentGateOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs'> {
   readonly records: OpenRecords;

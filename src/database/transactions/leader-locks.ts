@@ -8,24 +8,24 @@
 // that asks for no other meanwhile. The table also knows intents that are not committed yet. When
 // one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
 
-import type { CairnError } from '../../base/errors.js';
-import { keyInQuotes } from '../../base/key-text.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { SmallMap } from '../../base/small-map.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Timer } from '../../ports/clock.js';
-import type { QueueQuota } from '../../ports/queue-pool.js';
-import { BY_KEY_BYTES } from '../commands/key.js';
-import { keyLocked, type LockTable, type ResumeWrite, type Verdict } from '../writes/lock-table.js';
-import { workSpecOf, type Work, type Age } from '../writes/step.js';
-import { ATTEMPTS, isYounger, type Attempt } from './attempt.js';
-import type { OpenIntent } from './open-record.js';
-import type { OpenRecords } from './open-records.js';
-import { PendingResolves } from './pending-resolves.js';
-import { footprintOf, hasRanges, keyInRange } from './range-locks.js';
-import type { IntentHeader } from './records.js';
+import type { CairnError } from '../../base/errors.ts';
+import { keyInQuotes } from '../../base/key-text.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { SmallMap } from '../../base/small-map.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { QueueQuota } from '../../ports/queue-pool.ts';
+import { BY_KEY_BYTES } from '../commands/key.ts';
+import { keyLocked, type LockTable, type ResumeWrite, type Verdict } from '../writes/lock-table.ts';
+import { workSpecOf, type Work, type Age } from '../writes/step.ts';
+import { ATTEMPTS, isYounger, type Attempt } from './attempt.ts';
+import type { OpenIntent } from './open-record.ts';
+import type { OpenRecords } from './open-records.ts';
+import { PendingResolves } from './pending-resolves.ts';
+import { footprintOf, hasRanges, keyInRange } from './range-locks.ts';
+import type { IntentHeader } from './records.ts';
 
 /** A write that waits for locked keys. */
 interface Waiting {

@@ -1,8 +1,8 @@
-import type { Revision } from '../../base/times.js';
-import type { Retry } from '../commands/command.js';
-import type { Attempt } from './attempt.js';
-import type { Age } from '../writes/step.js';
-import { decodeCommitRecord, decodeIntentHeader, type CommitRecord, type IntentHeader } from './records.js';
+import type { Revision } from '../../base/times.ts';
+import type { Retry } from '../commands/command.ts';
+import type { Attempt } from './attempt.ts';
+import type { Age } from '../writes/step.ts';
+import { decodeCommitRecord, decodeIntentHeader, type CommitRecord, type IntentHeader } from './records.ts';
 
 // Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory,
 // but only leaders and readers look into them, so they are decoded lazily.

@@ -1,20 +1,20 @@
-import { copyBytes, NO_BYTES } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { SmallMap } from '../../base/small-map.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf, TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import { BY_KEY_BYTES, keyName } from '../commands/key.js';
-import { ATTEMPTS, type Attempt } from './attempt.js';
-import { OpenCommitRecord, OpenIntent } from './open-record.js';
-import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
+import { copyBytes, NO_BYTES } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { SmallMap } from '../../base/small-map.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.ts';
+import { LATEST, spaceOf, TRANSACTIONS } from '../../storage/lsm/row-key.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import { BY_KEY_BYTES, keyName } from '../commands/key.ts';
+import { ATTEMPTS, type Attempt } from './attempt.ts';
+import { OpenCommitRecord, OpenIntent } from './open-record.ts';
+import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.ts';
 
 /** The intents and commit records of one partition. */
 interface Records {

@@ -1,9 +1,9 @@
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { PartitionMap } from '../../replication/cluster/partition-map.js';
-import type { Attempt } from './attempt.js';
-import { OUTCOMES, type AttemptOutcome } from './rpcs.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { PartitionMap } from '../../replication/cluster/partition-map.ts';
+import type { Attempt } from './attempt.ts';
+import { OUTCOMES, type AttemptOutcome } from './rpcs.ts';
 
 export interface OutcomesOptions extends Pick<ClusterContext, 'ask' | 'clock'> {
   readonly map: PartitionMap;

@@ -6,26 +6,26 @@
 // the outcome of its old commit records, and cleans a commit record up once all its intents are
 // resolved (rule no-lock-stays).
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Timer } from '../../ports/clock.js';
-import type { Done, Retry, Txn } from '../commands/command.js';
-import type { Writer } from '../writes/writer.js';
-import { withAllowance } from './allowance.js';
-import type { Attempt, Committed, LiveAttempt } from './attempt.js';
-import { ResolveStep } from './resolve-step.js';
-import { CleanupStep, CleanupQueue } from './cleanup-queue.js';
-import type { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
-import { TIMEOUT_SHARE, type LeaderLocks } from './leader-locks.js';
-import { PrepareStep, type Vote } from './prepare-step.js';
-import type { OpenCommitRecord, OpenIntent } from './open-record.js';
-import type { OpenRecords } from './open-records.js';
-import type { Outcomes } from './outcomes.js';
-import { RESOLVE, PREPARE, type ResolveRequest, type PrepareRequest } from './rpcs.js';
-import { txnFields, txnOf } from '../commands/txn-codec.js';
-import type { TxnPart } from '../commands/txn-parts.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { Done, Retry, Txn } from '../commands/command.ts';
+import type { Writer } from '../writes/writer.ts';
+import { withAllowance } from './allowance.ts';
+import type { Attempt, Committed, LiveAttempt } from './attempt.ts';
+import { ResolveStep } from './resolve-step.ts';
+import { CleanupStep, CleanupQueue } from './cleanup-queue.ts';
+import type { LeaderCalls } from '../../replication/cluster/leader-rpc.ts';
+import { TIMEOUT_SHARE, type LeaderLocks } from './leader-locks.ts';
+import { PrepareStep, type Vote } from './prepare-step.ts';
+import type { OpenCommitRecord, OpenIntent } from './open-record.ts';
+import type { OpenRecords } from './open-records.ts';
+import type { Outcomes } from './outcomes.ts';
+import { RESOLVE, PREPARE, type ResolveRequest, type PrepareRequest } from './rpcs.ts';
+import { txnFields, txnOf } from '../commands/txn-codec.ts';
+import type { TxnPart } from '../commands/txn-parts.ts';
 
 /** How often intents and commit records are checked, while there are some. */
 const POLL_INTERVAL_MS = 20;

@@ -1,9 +1,9 @@
-import { SmallMap } from '../../base/small-map.js';
-import type { Done } from '../commands/command.js';
-import type { DeferredResolves, JoinedResolves, WorkWriter } from '../writes/lock-table.js';
-import type { Evaluation, Work } from '../writes/step.js';
-import { ATTEMPTS, type Attempt } from './attempt.js';
-import { ResolveStep } from './resolve-step.js';
+import { SmallMap } from '../../base/small-map.ts';
+import type { Done } from '../commands/command.ts';
+import type { DeferredResolves, JoinedResolves, WorkWriter } from '../writes/lock-table.ts';
+import type { Evaluation, Work } from '../writes/step.ts';
+import { ATTEMPTS, type Attempt } from './attempt.ts';
+import { ResolveStep } from './resolve-step.ts';
 
 interface PendingResolve {
   readonly step: ResolveStep;

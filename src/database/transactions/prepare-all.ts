@@ -1,14 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { NO_ROOM, type ResponseMemory } from '../../ports/response-memory.js';
-import type { Retry } from '../commands/command.js';
-import type { TxnPart } from '../commands/txn-parts.js';
-import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
-import { keyLocked } from '../writes/lock-table.js';
-import type { PreparedTxnPart } from './commit-step.js';
-import type { LiveAttempt } from './attempt.js';
-import type { Participants } from './participants.js';
-import { isPrepared, type PreparedPart } from './prepare-step.js';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { NO_ROOM, type ResponseMemory } from '../../ports/response-memory.ts';
+import type { Retry } from '../commands/command.ts';
+import type { TxnPart } from '../commands/txn-parts.ts';
+import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.ts';
+import { keyLocked } from '../writes/lock-table.ts';
+import type { PreparedTxnPart } from './commit-step.ts';
+import type { LiveAttempt } from './attempt.ts';
+import type { Participants } from './participants.ts';
+import { isPrepared, type PreparedPart } from './prepare-step.ts';
 
 /** A partition that has written no intent, and why: an error, or the answer to an earlier request. */
 export interface NotPrepared {

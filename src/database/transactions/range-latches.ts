@@ -1,4 +1,4 @@
-import { overlap, type KeyRange } from '../../base/key-ranges.js';
+import { overlap, type KeyRange } from '../../base/key-ranges.ts';
 
 /** These limits bound the work of a transaction that enters the queue. Beyond them, rivals meet at their intents. */
 const MAX_RANGES_OF_TXN = 8;

@@ -4,13 +4,13 @@
 //
 // An append learns its key only when it is evaluated. So it waits for every lock among the keys that it might choose.
 
-import { covers, disjoint, overlap, type KeyRange } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { appendsOf, numberedRangeOf } from '../commands/append.js';
-import type { Txn } from '../commands/command.js';
-import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
-import { writtenKeysOf } from '../commands/txn.js';
-import { changesUserKeysAnew, workSpecOf, type Work } from '../writes/step.js';
+import { covers, disjoint, overlap, type KeyRange } from '../../base/key-ranges.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { appendsOf, numberedRangeOf } from '../commands/append.ts';
+import type { Txn } from '../commands/command.ts';
+import { NO_RANGES, comparedRanges } from '../commands/range-compare.ts';
+import { writtenKeysOf } from '../commands/txn.ts';
+import { changesUserKeysAnew, workSpecOf, type Work } from '../writes/step.ts';
 
 /** The keys that work or an intent may change, and the ranges that it compares. */
 export interface Footprint {

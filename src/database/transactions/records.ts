@@ -1,19 +1,19 @@
-import type { KeyRange } from '../../base/key-ranges.js';
-import { revisionAtMs, type Revision } from '../../base/times.js';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { revisionAtMs, type Revision } from '../../base/times.ts';
 import {
   decodePeerMessage,
   peerWire,
   type AgeFields,
   type ContentFields,
   type LockedChangeFields,
-} from '../../encoding/codec/peer-protocol.js';
-import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
-import type { Content, FoundContent } from '../commands/content.js';
-import { hashKey, systemKey, type Key } from '../commands/key.js';
-import { NO_RANGES } from '../commands/range-compare.js';
-import type { Attempt } from './attempt.js';
-import type { Age } from '../writes/step.js';
-import type { Change } from '../commands/txn-view.js';
+} from '../../encoding/codec/peer-protocol.ts';
+import { MAX_REVISION } from '../../replication/groups/revision-clock.ts';
+import type { Content, FoundContent } from '../commands/content.ts';
+import { hashKey, systemKey, type Key } from '../commands/key.ts';
+import { NO_RANGES } from '../commands/range-compare.ts';
+import type { Attempt } from './attempt.ts';
+import type { Age } from '../writes/step.ts';
+import type { Change } from '../commands/txn-view.ts';
 
 /**
  * The rows of the namespace TRANSACTIONS. Their keys are text:

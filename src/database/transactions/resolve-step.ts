@@ -1,19 +1,19 @@
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Revision } from '../../base/times.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import type { Outcome } from '../commands/command.js';
-import { copyValue } from '../commands/content.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
-import type { WriteLimits } from '../commands/write-limits.js';
-import type { Key } from '../commands/key.js';
-import { Step, type Evaluation } from '../writes/step.js';
-import type { Attempt, Committed } from './attempt.js';
-import { decodeIntent, recordKey, type Intent } from './records.js';
-import { writeChanges } from '../commands/txn-view.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Revision } from '../../base/times.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { TRANSACTIONS } from '../../storage/lsm/row-key.ts';
+import type { Outcome } from '../commands/command.ts';
+import { copyValue } from '../commands/content.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.ts';
+import type { WriteLimits } from '../commands/write-limits.ts';
+import type { Key } from '../commands/key.ts';
+import { Step, type Evaluation } from '../writes/step.ts';
+import type { Attempt, Committed } from './attempt.ts';
+import { decodeIntent, recordKey, type Intent } from './records.ts';
+import { writeChanges } from '../commands/txn-view.ts';
 
 /** The largest intent that shares an entry. For a larger one its own entry costs little more. */
 const MAX_JOINING_BYTES = 1024;

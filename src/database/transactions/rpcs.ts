@@ -1,30 +1,30 @@
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
 import {
   decodeError,
   decodeResponse,
   decodeTxnFields,
   encodeError,
   wire,
-} from '../../encoding/codec/client-protocol.js';
+} from '../../encoding/codec/client-protocol.ts';
 import {
   decodePeerMessage,
   peerWire,
   type AttemptFields,
   type FoundBranchFields,
-} from '../../encoding/codec/peer-protocol.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
-import { NOTHING, type Rpc } from '../../replication/peers/rpc.js';
-import type { Retry, TxnOperation } from '../commands/command.js';
-import type { Attempt, Committed } from './attempt.js';
-import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
-import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
-import { ALLOWANCES } from './allowance.js';
-import { isPrepared, type PrepareStepOptions, type FoundBranch, type Vote } from './prepare-step.js';
-import { ageFields, ageOf, contentFields, contentOfFields } from './records.js';
-import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
-import { WRITTEN } from '../commands/txn-view.js';
-import type { OperationResult } from '../commands/content.js';
+} from '../../encoding/codec/peer-protocol.ts';
+import { LATEST } from '../../storage/lsm/row-key.ts';
+import { NOTHING, type Rpc } from '../../replication/peers/rpc.ts';
+import type { Retry, TxnOperation } from '../commands/command.ts';
+import type { Attempt, Committed } from './attempt.ts';
+import { recordedAnswer } from '../writes/idempotency/recorded-answer.ts';
+import { retryFields, retryOf } from '../writes/idempotency/retry-codec.ts';
+import { ALLOWANCES } from './allowance.ts';
+import { isPrepared, type PrepareStepOptions, type FoundBranch, type Vote } from './prepare-step.ts';
+import { ageFields, ageOf, contentFields, contentOfFields } from './records.ts';
+import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.ts';
+import { WRITTEN } from '../commands/txn-view.ts';
+import type { OperationResult } from '../commands/content.ts';
 
 // The RPCs of two-phase commit. Their codecs translate the names that proto/peer.proto uses.
 

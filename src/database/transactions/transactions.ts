@@ -1,12 +1,12 @@
-import type { Revision } from '../../base/times.js';
-import { firstProblem } from '../commands/write-limits.js';
-import type { Group } from '../../replication/groups/group.js';
-import { Coordinator, type CoordinatorOptions } from './coordinator.js';
-import type { LeaderLocks } from './leader-locks.js';
-import { IntentGate } from './intent-gate.js';
-import type { OpenRecords } from './open-records.js';
-import { Outcomes, type OutcomesOptions } from './outcomes.js';
-import { Participants } from './participants.js';
+import type { Revision } from '../../base/times.ts';
+import { firstProblem } from '../commands/write-limits.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { Coordinator, type CoordinatorOptions } from './coordinator.ts';
+import type { LeaderLocks } from './leader-locks.ts';
+import { IntentGate } from './intent-gate.ts';
+import type { OpenRecords } from './open-records.ts';
+import { Outcomes, type OutcomesOptions } from './outcomes.ts';
+import { Participants } from './participants.ts';
 
 export type TransactionsOptions = Omit<CoordinatorOptions & OutcomesOptions, 'participants' | 'outcomes' | 'local'>;
 

@@ -8,16 +8,16 @@
 // commit (rule transactions-wait-in-order). The coordinator's quota bounds the memory of the waiting transactions. Only
 // speed depends on this queue: intents still isolate the transactions.
 
-import { CairnError } from '../../base/errors.js';
-import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import { rangeText } from '../../base/key-text.js';
-import { Semaphore, type PermitRequest } from '../../base/semaphore.js';
-import { WAIT_SHARE, type QueueStats } from '../../ports/admission-queue.js';
-import type { Clock } from '../../ports/clock.js';
-import type { QueueQuota } from '../../ports/queue-pool.js';
-import { keyName, type Key } from '../commands/key.js';
-import { RangeLatchNames } from './range-latches.js';
+import { CairnError } from '../../base/errors.ts';
+import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { rangeText } from '../../base/key-text.ts';
+import { Semaphore, type PermitRequest } from '../../base/semaphore.ts';
+import { WAIT_SHARE, type QueueStats } from '../../ports/admission-queue.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { QueueQuota } from '../../ports/queue-pool.ts';
+import { keyName, type Key } from '../commands/key.ts';
+import { RangeLatchNames } from './range-latches.ts';
 
 /** More running transactions would only take longer, until participants begin to ask for their outcomes. */
 export const MAX_RUNNING_TXNS = 256;

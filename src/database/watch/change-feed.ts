@@ -6,22 +6,22 @@
 // (resolved-revision.ts): at once after a change that a watch waits for, otherwise a few times a second. It pins the
 // MVCC history above the resolved revision.
 
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { RevisionPin } from '../../storage/engine/tree/history.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import { EXPIRIES, TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import type { MirrorPosition, MirrorView } from '../reads/mirror-view.js';
-import { readExpiryKey } from '../commands/expiry-rows.js';
-import type { ChangedKey } from './change.js';
-import type { RecentChanges } from './recent-changes.js';
-import { ALONE_AFTER_MS, Followed, Resolver, type ResolverOptions } from './resolved-revision.js';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { RevisionPin } from '../../storage/engine/tree/history.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import { EXPIRIES, TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import type { MirrorPosition, MirrorView } from '../reads/mirror-view.ts';
+import { readExpiryKey } from '../commands/expiry-rows.ts';
+import type { ChangedKey } from './change.ts';
+import type { RecentChanges } from './recent-changes.ts';
+import { ALONE_AFTER_MS, Followed, Resolver, type ResolverOptions } from './resolved-revision.ts';
 
 /** The interval of rounds while nothing changes. It bounds the delay of an expiry event. */
 const IDLE_MS = 200;

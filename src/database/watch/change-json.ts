@@ -1,8 +1,8 @@
-import type { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
-import { writeListItem, writeValueMembers } from '../../encoding/codec/items/list-item.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { CursorItem } from '../reads/record-view.js';
-import type { Change } from './change.js';
+import type { ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
+import { writeListItem, writeValueMembers } from '../../encoding/codec/items/list-item.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import { CursorItem } from '../reads/record-view.ts';
+import type { Change } from './change.ts';
 
 /** Shows a change as a list item, so that `writeListItem` can encode it. */
 const item = new CursorItem();

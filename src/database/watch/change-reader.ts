@@ -1,14 +1,14 @@
-import { compareBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { disjoint } from '../../base/key-ranges.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import { keyAfter } from '../reads/user-keys.js';
-import { keyOf, LIST_BYTES, mergeLists, type Change, type ChangeList } from './change.js';
-import type { RecentChanges } from './recent-changes.js';
-import { replicaLeft, type StoredChanges, type StoredRequest } from './stored-changes.js';
-import { readAbandoned } from './version-indexes.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { disjoint } from '../../base/key-ranges.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { keyAfter } from '../reads/user-keys.ts';
+import { keyOf, LIST_BYTES, mergeLists, type Change, type ChangeList } from './change.ts';
+import type { RecentChanges } from './recent-changes.ts';
+import { replicaLeft, type StoredChanges, type StoredRequest } from './stored-changes.ts';
+import { readAbandoned } from './version-indexes.ts';
 
 export interface ChangesRequest extends Omit<StoredRequest, 'maxChanges'> {
   readonly partitions: readonly number[];

@@ -2,7 +2,7 @@
 // slab were newly allocated, a node under full write load would run several full collections a second. So a slab is
 // reused when its changes are dropped, unless a reader may still have views of the slab.
 
-import type { Revision } from '../../base/times.js';
+import type { Revision } from '../../base/times.ts';
 
 const SLAB_BYTES = 16 << 10;
 /** A larger change gets its own memory. */

@@ -1,10 +1,10 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
-import { compareBytes } from '../../base/bytes.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import { compareBytes } from '../../base/bytes.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import { isAbsentAt, isTombstone } from '../../storage/lsm/record.ts';
 
 /** The approximate maximum size of a list. A list exceeds it rather than split the writes of one revision. */
 export const LIST_BYTES = 1 << 20;

@@ -1,16 +1,16 @@
-import type { CairnError } from '../../base/errors.js';
-import { ALL_KEYS } from '../../base/key-ranges.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
-import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
-import { presentGroups } from '../reads/replica-reads/replica-read-server.js';
-import type { Failures, ReplicaReads } from '../reads/replica-reads/replica-reads.js';
-import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
-import { mergeLists, type ChangedKey, type ChangeList } from './change.js';
-import type { ChangeFeed } from './change-feed.js';
-import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.js';
-import { CHANGES, type ChangesResponse, type ChangesPoll } from './changes-rpc.js';
-import type { OnPolled, PolledPart } from './resolved-revision.js';
+import type { CairnError } from '../../base/errors.ts';
+import { ALL_KEYS } from '../../base/key-ranges.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { LATEST } from '../../storage/lsm/row-key.ts';
+import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.ts';
+import { presentGroups } from '../reads/replica-reads/replica-read-server.ts';
+import type { Failures, ReplicaReads } from '../reads/replica-reads/replica-reads.ts';
+import { refusalIfDamaged } from '../../replication/groups/damage-refusal.ts';
+import { mergeLists, type ChangedKey, type ChangeList } from './change.ts';
+import type { ChangeFeed } from './change-feed.ts';
+import type { ChangeReader, ChangesRequest, IndexOf } from './change-reader.ts';
+import { CHANGES, type ChangesResponse, type ChangesPoll } from './changes-rpc.ts';
+import type { OnPolled, PolledPart } from './resolved-revision.ts';
 
 export interface ChangesElsewhereOptions extends ClusterContext {
   /** Finds the nodes that have a replica of a partition. */

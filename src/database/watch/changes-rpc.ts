@@ -1,12 +1,12 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
-import { checkIndexes } from '../../encoding/codec/part-protocol.js';
-import { storedVersionOf } from '../commands/txn-codec.js';
-import { changeKindOf, type Change, type ChangeList } from './change.js';
-import type { ChangesRequest } from './change-reader.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
+import { checkIndexes } from '../../encoding/codec/part-protocol.ts';
+import { storedVersionOf } from '../commands/txn-codec.ts';
+import { changeKindOf, type Change, type ChangeList } from './change.ts';
+import type { ChangesRequest } from './change-reader.ts';
 
 export interface ChangesPoll extends ChangesRequest {
   /** For each partition the index up to which a replica must have applied before it responds. */

@@ -4,7 +4,7 @@
 // So the loop delivers one batch at a time, and retries that batch until it succeeds. If reading fails, the loop
 // opens a new source at the checkpoint. Each consumer supplies its own batch format and retry policy.
 
-import type { Clock } from '../../ports/clock.js';
+import type { Clock } from '../../ports/clock.ts';
 
 export interface BatchSource<Batch> {
   /** Waits for the next batch. Resolves with null after `close`. */

@@ -6,17 +6,17 @@
 // the lowest checkpoint on (rule consumers-keep-their-history). Each hold has its own limits of age and free disk
 // space, so a consumer that is stuck loses its own history and cannot fill the disk.
 
-import { AssertionFailure } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { MIN_RESERVES_FOR_HOLDS } from '../../storage/space/disk-space.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Timer } from '../../ports/clock.js';
-import type { Watches } from './watches.js';
-import { ALL_KEYS } from '../../base/key-ranges.js';
-import type { Watch } from './watch.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { CairnError } from '../../base/errors.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { MIN_RESERVES_FOR_HOLDS } from '../../storage/space/disk-space.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { Watches } from './watches.ts';
+import { ALL_KEYS } from '../../base/key-ranges.ts';
+import type { Watch } from './watch.ts';
 
 /** The limits of a retention hold. They are part of the tuning of backups and feeds. */
 export interface HoldLimits {

@@ -4,15 +4,15 @@
 // applied revision of the local replica is resolved without a round. Other keys share the partition, so this class
 // keeps its own resolved revision. The rounds of the change feed advance it if the local replica lags or is absent.
 
-import { etcdPartition } from '../../base/etcd-keys.js';
-import type { Revision } from '../../base/times.js';
-import { sharedNextTurn } from '../../ports/slice.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Change, ChangeList, IsAbandoned } from './change.js';
-import type { ChangeFeed } from './change-feed.js';
-import type { ChangeReader, IndexOf } from './change-reader.js';
-import { SharedReads, type ReadKeys, type SharedReadsOptions } from './shared-reads.js';
-import type { Topic } from './topic.js';
+import { etcdPartition } from '../../base/etcd-keys.ts';
+import type { Revision } from '../../base/times.ts';
+import { sharedNextTurn } from '../../ports/slice.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Change, ChangeList, IsAbandoned } from './change.ts';
+import type { ChangeFeed } from './change-feed.ts';
+import type { ChangeReader, IndexOf } from './change-reader.ts';
+import { SharedReads, type ReadKeys, type SharedReadsOptions } from './shared-reads.ts';
+import type { Topic } from './topic.ts';
 
 export interface EtcdChangesOptions extends Omit<SharedReadsOptions, 'indexOf'> {
   readonly groups: readonly Group[];

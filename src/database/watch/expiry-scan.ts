@@ -5,12 +5,12 @@
 // partition advances, the index is scanned between the old and the new one. The earliest expiry
 // that is still to come is remembered, so most rounds scan nothing.
 
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
-import type { ChangeListener } from './change.js';
-import type { StoredChanges } from './stored-changes.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { LATEST } from '../../storage/lsm/row-key.ts';
+import type { ChangeListener } from './change.ts';
+import type { StoredChanges } from './stored-changes.ts';
 
 /** If more keys per topic expire in one round, each topic scans for its own keys. */
 const MAX_EXPIRING = 10_000;

@@ -1,5 +1,5 @@
-import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
-import { SLICE_MS } from '../../ports/slice.js';
+import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.ts';
+import { SLICE_MS } from '../../ports/slice.ts';
 
 /** After this time, a job goes to the end of the queue. */
 const QUANTUM_MS = 1;

@@ -1,5 +1,5 @@
-import { compareBytes, compareRanges } from '../../base/bytes.js';
-import type { KeyRange } from '../../base/key-ranges.js';
+import { compareBytes, compareRanges } from '../../base/bytes.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
 
 export interface HasRanges {
   /** The ranges are sorted and do not overlap. */

@@ -1,16 +1,16 @@
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
 import {
   keyLengthOfRow,
   OWN_HEAD_BYTES,
   recordLengthOfRow,
   writeOwnHead,
   type RowReader,
-} from '../../replication/groups/rows.js';
-import { changeKindOf, MAX_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
-import { ChangeSlabs, type SpareSlabs } from './change-slabs.js';
-import { isInRanges } from './range-index.js';
-import { firstAbove, RevisionMerge } from './revision-merge.js';
+} from '../../replication/groups/rows.ts';
+import { changeKindOf, MAX_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.ts';
+import { ChangeSlabs, type SpareSlabs } from './change-slabs.ts';
+import { isInRanges } from './range-index.ts';
+import { firstAbove, RevisionMerge } from './revision-merge.ts';
 
 /** The changes of all partitions together take at most this much memory. */
 export const MAX_RECENT_BYTES: number = 64 << 20;

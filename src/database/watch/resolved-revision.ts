@@ -6,17 +6,17 @@
 // entries below it, and stops before the oldest open intent of a transaction. For a partition
 // without a current replica here, it polls a node that has one.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
-import type { Watermark } from '../reads/mirror-view.js';
-import { allReached, TIMEOUT_MS, type ReachingHost } from '../reads/timestamps/all-reached.js';
-import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.js';
-import type { OpenRecords } from '../transactions/open-records.js';
-import type { ChangedKey } from './change.js';
-import { Expiries, reportExpiries, type ExpiryScanOptions } from './expiry-scan.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { LATEST } from '../../storage/lsm/row-key.ts';
+import type { Watermark } from '../reads/mirror-view.ts';
+import { allReached, TIMEOUT_MS, type ReachingHost } from '../reads/timestamps/all-reached.ts';
+import type { CompleteIndexes, ReadTimestamps } from '../reads/timestamps/read-timestamps.ts';
+import type { OpenRecords } from '../transactions/open-records.ts';
+import type { ChangedKey } from './change.ts';
+import { Expiries, reportExpiries, type ExpiryScanOptions } from './expiry-scan.ts';
 
 /** A partition whose round takes longer than this gets its own round, so that it delays no other partition. */
 export const ALONE_AFTER_MS = 1000;

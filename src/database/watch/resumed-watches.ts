@@ -3,13 +3,13 @@
 // it with the token of a timeline. A browser sends only the id of its last event, which reveals a rewind if
 // the store was down at that revision.
 
-import { CairnError } from '../../base/errors.js';
-import type { Settings } from '../../replication/cluster/settings.js';
-import { isBeyond, type Timelines } from '../../replication/cluster/timelines.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { HistoryBegin } from '../reads/history-begin.js';
-import type { Watch } from './watch.js';
-import type { Watches, WatchOptions } from './watches.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Settings } from '../../replication/cluster/settings.ts';
+import { isBeyond, type Timelines } from '../../replication/cluster/timelines.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { HistoryBegin } from '../reads/history-begin.ts';
+import type { Watch } from './watch.ts';
+import type { Watches, WatchOptions } from './watches.ts';
 
 export interface ResumedWatchesOptions {
   readonly watches: Pick<Watches, 'open'>;

@@ -1,5 +1,5 @@
-import { binarySearch } from '../../base/binary-search.js';
-import type { Revision } from '../../base/times.js';
+import { binarySearch } from '../../base/binary-search.ts';
+import type { Revision } from '../../base/times.ts';
 
 /** A k-way merge of sorted lists of revisions. Among equal revisions, the earlier list comes first. */
 export class RevisionMerge {

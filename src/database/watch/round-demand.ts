@@ -1,6 +1,6 @@
-import type { Revision } from '../../base/times.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { ChangeFeed } from './change-feed.js';
+import type { Revision } from '../../base/times.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { ChangeFeed } from './change-feed.ts';
 
 /** The next round is delayed by this time for each change since the last round. */
 const PAUSE_MS_PER_CHANGE = 0.25;

@@ -1,8 +1,8 @@
-import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.js';
-import { KEY_BYTES } from '../../encoding/codec/encryption-keys.js';
-import type { Disk, DiskFile } from '../../ports/disk.js';
-import { readExactly, writeFully } from '../../ports/file-io.js';
-import { randomHex, type Random } from '../../ports/random.js';
+import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.ts';
+import { KEY_BYTES } from '../../encoding/codec/encryption-keys.ts';
+import type { Disk, DiskFile } from '../../ports/disk.ts';
+import { readExactly, writeFully } from '../../ports/file-io.ts';
+import { randomHex, type Random } from '../../ports/random.ts';
 
 /**
  * A temporary file of blocks. It is unlinked before the first write, so a crash leaves no data behind.

@@ -1,12 +1,12 @@
-import { CairnError } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import type { Revision } from '../../base/times.js';
-import type { Clock } from '../../ports/clock.js';
-import { nextTurn, SLICE_MS } from '../../ports/slice.js';
-import { bytesOfChange, LIST_BYTES, type Change, type ChangeList, type IsAbandoned } from './change.js';
-import type { ChangesRequest, IndexOf } from './change-reader.js';
-import { RangeIndex } from './range-index.js';
-import type { Topic } from './topic.js';
+import { CairnError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { nextTurn, SLICE_MS } from '../../ports/slice.ts';
+import { bytesOfChange, LIST_BYTES, type Change, type ChangeList, type IsAbandoned } from './change.ts';
+import type { ChangesRequest, IndexOf } from './change-reader.ts';
+import { RangeIndex } from './range-index.ts';
+import type { Topic } from './topic.ts';
 
 export type ReadKeys = Pick<Topic, 'ranges' | 'partitions' | 'withPrevious'> & { readonly name?: string };
 

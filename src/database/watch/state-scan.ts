@@ -1,9 +1,9 @@
-import type { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import type { ItemSource, Scan, ScanOptions, TakeItem } from '../reads/scan.js';
-import type { WatchFilter } from './watch-filters.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { ItemSource, Scan, ScanOptions, TakeItem } from '../reads/scan.ts';
+import type { WatchFilter } from './watch-filters.ts';
 
 type OpenScan = (options: ScanOptions) => Promise<Scan>;
 

@@ -10,33 +10,33 @@
 // - The caller ensures that `upTo` is resolved, and that the local replicas have applied all changes up to it.
 // - Reading a list pins the history. A Raft snapshot may raise the history floor despite the pin, so the floor is
 //   checked again after the read. Lost history causes `history_gone`, never a gap (rule watches-miss-nothing).
-import { compareRanges, copyBytes, NO_BYTES } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { PayloadSlabs } from '../../base/payload-slabs.js';
-import { Semaphore } from '../../base/semaphore.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import { BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
-import type { Lookup } from '../../storage/engine/lookup.js';
-import type { FoundRecord } from '../../storage/engine/point-read.js';
-import type { RevisionPin } from '../../storage/engine/tree/history.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.js';
-import { EXPIRIES, LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Clock } from '../../ports/clock.js';
-import { firstExpiryKey, readExpiryKey } from '../commands/expiry-rows.js';
-import { historyGone } from '../../storage/engine/history-gone.js';
-import { storedVersion } from '../reads/record-view.js';
-import { keyAfter } from '../reads/user-keys.js';
-import { Slice } from '../../ports/slice.js';
-import { bytesOfChange, keyOf, changeKindOf, type Change, type ChangeList, type IsAbandoned } from './change.js';
-import { firstRangeFrom, isInRanges } from './range-index.js';
-import type { IndexedVersion, VersionIndex } from './version-index.js';
-import { readAbandoned, VersionIndexes } from './version-indexes.js';
-import type { SpillOptions } from './version-spills.js';
+import { compareRanges, copyBytes, NO_BYTES } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { PayloadSlabs } from '../../base/payload-slabs.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import { BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.ts';
+import type { Lookup } from '../../storage/engine/lookup.ts';
+import type { FoundRecord } from '../../storage/engine/point-read.ts';
+import type { RevisionPin } from '../../storage/engine/tree/history.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.ts';
+import { EXPIRIES, LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { firstExpiryKey, readExpiryKey } from '../commands/expiry-rows.ts';
+import { historyGone } from '../../storage/engine/history-gone.ts';
+import { storedVersion } from '../reads/record-view.ts';
+import { keyAfter } from '../reads/user-keys.ts';
+import { Slice } from '../../ports/slice.ts';
+import { bytesOfChange, keyOf, changeKindOf, type Change, type ChangeList, type IsAbandoned } from './change.ts';
+import { firstRangeFrom, isInRanges } from './range-index.ts';
+import type { IndexedVersion, VersionIndex } from './version-index.ts';
+import { readAbandoned, VersionIndexes } from './version-indexes.ts';
+import type { SpillOptions } from './version-spills.ts';
 
 /** The assumed size of a change, for deriving the default of `maxChanges` from `maxBytes`. */
 const BYTES_OF_CHANGE = 256;

@@ -1,9 +1,9 @@
-import type { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Clock } from '../../ports/clock.js';
-import type { ChangeList } from './change.js';
-import type { RoundDemand } from './round-demand.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { ChangeList } from './change.ts';
+import type { RoundDemand } from './round-demand.ts';
 
 /** This many watches are woken in one loop turn. Each then writes to its connection. */
 const WOKEN_AT_ONCE = 256;

@@ -1,12 +1,12 @@
-import { readUint32, writeUint32 } from '../../base/bytes.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import { dataViewOf, WordCopier } from '../../encoding/codec/items/word-copier.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { SPACE_BYTES } from '../../storage/lsm/row-key.js';
-import { MAX_LOOKED_AT, type Change, type ListRequest } from './change.js';
-import { coversRanges, isInRanges } from './range-index.js';
-import { firstAbove, RevisionMerge } from './revision-merge.js';
+import { readUint32, writeUint32 } from '../../base/bytes.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import { dataViewOf, WordCopier } from '../../encoding/codec/items/word-copier.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { SPACE_BYTES } from '../../storage/lsm/row-key.ts';
+import { MAX_LOOKED_AT, type Change, type ListRequest } from './change.ts';
+import { coversRanges, isInRanges } from './range-index.ts';
+import { firstAbove, RevisionMerge } from './revision-merge.ts';
 
 /**
  * A version begins with the lengths of its key and its record. The key follows, and perhaps the

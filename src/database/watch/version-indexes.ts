@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import type { Clock } from '../../ports/clock.js';
-import type { IsAbandoned } from './change.js';
-import { coversScope, VersionIndex, type VersionScope } from './version-index.js';
-import { VersionSpills, type SpillOptions } from './version-spills.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { IsAbandoned } from './change.ts';
+import { coversScope, VersionIndex, type VersionScope } from './version-index.ts';
+import { VersionSpills, type SpillOptions } from './version-spills.ts';
 
 /** All indexes together take at most this much memory. */
 export const MAX_INDEX_BYTES: number = 64 << 20;

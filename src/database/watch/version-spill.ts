@@ -2,11 +2,11 @@
 // of the backlog. So a pass that outgrows the memory becomes an external sort: it spills its sorted
 // runs to a scratch file, and each later index takes the next revisions of every run from there.
 
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import { firstAbove, RevisionMerge } from './revision-merge.js';
-import type { ScratchFile } from './scratch-file.js';
-import type { VersionRun, VersionIndex } from './version-index.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import { firstAbove, RevisionMerge } from './revision-merge.ts';
+import type { ScratchFile } from './scratch-file.ts';
+import type { VersionRun, VersionIndex } from './version-index.ts';
 
 /** With larger blocks, each index reads more versions that it does not need. Each block costs 16 bytes of memory. */
 const BLOCK_BYTES = 8 << 10;

@@ -1,13 +1,13 @@
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Timer } from '../../ports/clock.js';
-import { DiskError, type Disk } from '../../ports/disk.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { coversRanges } from './range-index.js';
-import { ScratchFile } from './scratch-file.js';
-import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
-import { VersionSpill } from './version-spill.js';
-import { MIN_RESERVES_FOR_HOLDS, type DiskSpace } from '../../storage/space/disk-space.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { DiskError, type Disk } from '../../ports/disk.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { coversRanges } from './range-index.ts';
+import { ScratchFile } from './scratch-file.ts';
+import { coversScope, type VersionIndex, type VersionScope } from './version-index.ts';
+import { VersionSpill } from './version-spill.ts';
+import { MIN_RESERVES_FOR_HOLDS, type DiskSpace } from '../../storage/space/disk-space.ts';
 
 /** The limits for all spills of a node. */
 const MAX_SPILLS = 64;

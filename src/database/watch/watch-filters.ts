@@ -1,15 +1,15 @@
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import type { ItemView, VersionView } from '../../encoding/codec/versions.js';
-import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
-import type { Path } from '../../encoding/json/filter/path.js';
-import { Projection } from '../../encoding/json/query/projection.js';
-import type { SchedulerClock } from '../../ports/slice-scheduler.js';
-import { recordContentType, recordPayloadStart } from '../../storage/lsm/record.js';
-import { RecordView } from '../reads/record-view.js';
-import { keyOf, type Change, type ChangeKind } from './change.js';
-import { FilterJobs } from './filter-jobs.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { ItemView, VersionView } from '../../encoding/codec/versions.ts';
+import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.ts';
+import type { Path } from '../../encoding/json/filter/path.ts';
+import { Projection } from '../../encoding/json/query/projection.ts';
+import type { SchedulerClock } from '../../ports/slice-scheduler.ts';
+import { recordContentType, recordPayloadStart } from '../../storage/lsm/record.ts';
+import { RecordView } from '../reads/record-view.ts';
+import { keyOf, type Change, type ChangeKind } from './change.ts';
+import { FilterJobs } from './filter-jobs.ts';
 
 /**
  * Limits the total size of a node's distinct filters and fields, counted in characters and pattern instructions. Each

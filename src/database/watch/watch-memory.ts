@@ -5,15 +5,15 @@
 // So watches that read the same large list share one copy, which counts once against the memory budget. A list's size
 // is known only after the read. If the budget has no room, the watch drops the list, waits, and reads it again.
 
-import { errorOrThrow, type CairnError } from '../../base/errors.js';
-import { Semaphore } from '../../base/semaphore.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
-import { Slice } from '../../ports/slice.js';
-import { memoryOf, type Change, type ChangeList, type IsAbandoned } from './change.js';
-import type { ReadKeys } from './shared-reads.js';
-import { nameOfRanges } from './topic.js';
+import { errorOrThrow, type CairnError } from '../../base/errors.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.ts';
+import { Slice } from '../../ports/slice.ts';
+import { memoryOf, type Change, type ChangeList, type IsAbandoned } from './change.ts';
+import type { ReadKeys } from './shared-reads.ts';
+import { nameOfRanges } from './topic.ts';
 
 const MAX_WAIT_MS = 60_000;
 const FULL_QUEUE_PAUSE_MS = 500;

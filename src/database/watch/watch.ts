@@ -1,15 +1,15 @@
-import { needsConversion, type ClockSteps } from '../../base/clock-steps.js';
-import { cached } from '../../base/cached.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import { LIST_BYTES, memoryOf, type Change, type ChangeList, type IsAbandoned, type PackedChanges } from './change.js';
-import type { StateScan } from './state-scan.js';
-import type { Topic, Waiting } from './topic.js';
-import type { WatchFilter } from './watch-filters.js';
-import { isLargeList, ReaderMemory, type WatchMemory } from './watch-memory.js';
+import { needsConversion, type ClockSteps } from '../../base/clock-steps.ts';
+import { cached } from '../../base/cached.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { LIST_BYTES, memoryOf, type Change, type ChangeList, type IsAbandoned, type PackedChanges } from './change.ts';
+import type { StateScan } from './state-scan.ts';
+import type { Topic, Waiting } from './topic.ts';
+import type { WatchFilter } from './watch-filters.ts';
+import { isLargeList, ReaderMemory, type WatchMemory } from './watch-memory.ts';
 
 /** What a watch delivers to its client. */
 export type WatchEvent =

@@ -1,8 +1,8 @@
-import { compareBytes, equalRanges } from '../../base/bytes.js';
-import { xxHash32 } from '../../base/hash.js';
-import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { keyAfter } from '../reads/user-keys.js';
-import { RangeIndex, type HasRanges } from './range-index.js';
+import { compareBytes, equalRanges } from '../../base/bytes.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.ts';
+import { keyAfter } from '../reads/user-keys.ts';
+import { RangeIndex, type HasRanges } from './range-index.ts';
 
 /** Ranges that are neither a key nor a prefix are indexed in blocks, so an addition or removal sorts only one block. */
 const BLOCK_WATCHES = 1000;

@@ -1,12 +1,12 @@
-import { CairnError } from '../../base/errors.js';
-import { contains } from '../../base/key-ranges.js';
-import type { Clock } from '../../ports/clock.js';
-import type { QueueQuota } from '../../ports/queue-pool.js';
-import { appendsOf, numberedRangeOf } from '../commands/append.js';
-import { keyName } from '../commands/key.js';
-import { workSpecOf, type Work } from './step.js';
-import { keyLocked } from './lock-table.js';
-import { TimedLatches, type WriteLatches } from './timed-latches.js';
+import { CairnError } from '../../base/errors.ts';
+import { contains } from '../../base/key-ranges.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { QueueQuota } from '../../ports/queue-pool.ts';
+import { appendsOf, numberedRangeOf } from '../commands/append.ts';
+import { keyName } from '../commands/key.ts';
+import { workSpecOf, type Work } from './step.ts';
+import { keyLocked } from './lock-table.ts';
+import { TimedLatches, type WriteLatches } from './timed-latches.ts';
 
 /**
  * Keeps a key unchanged while a worker checks its next value against a schema. The result of a patch or

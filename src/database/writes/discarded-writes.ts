@@ -2,21 +2,21 @@
 // request, and a copy of every write would cost time and memory. But the entry of a put or a batch has all its keys and
 // values, so such a command is rebuilt from its entry. Every other command is copied while its buffers are valid.
 
-import { assert } from '../../base/assert.js';
-import { NO_BYTES } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { etcdKindOf } from '../../base/etcd-keys.js';
-import { xxHash32 } from '../../base/hash.js';
-import type { Revision } from '../../base/times.js';
-import { DiscardedWrite } from '../../replication/groups/group.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import { recordPayloadStart } from '../../storage/lsm/record.js';
-import { USER_DATA } from '../../storage/lsm/row-key.js';
-import { BATCH_SPEC } from '../commands/batch.js';
-import { ownCommand } from '../commands/command-table.js';
-import type { Batch, Command, Delete, Done, Outcome, Put } from '../commands/command.js';
-import { HashedKey } from '../commands/key.js';
+import { assert } from '../../base/assert.ts';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { etcdKindOf } from '../../base/etcd-keys.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import type { Revision } from '../../base/times.ts';
+import { DiscardedWrite } from '../../replication/groups/group.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import { recordPayloadStart } from '../../storage/lsm/record.ts';
+import { USER_DATA } from '../../storage/lsm/row-key.ts';
+import { BATCH_SPEC } from '../commands/batch.ts';
+import { ownCommand } from '../commands/command-table.ts';
+import type { Batch, Command, Delete, Done, Outcome, Put } from '../commands/command.ts';
+import { HashedKey } from '../commands/key.ts';
 
 const MAX_KEPT_VALUE_BYTES = 1024;
 

@@ -5,20 +5,20 @@
 // many renewals in one entry. Only disk space depends on this: a row that is missed reports no expiry, and expires by
 // itself.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import { DiskError } from '../../ports/disk.js';
-import { nextTurn } from '../../ports/slice.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { recordExpiresAt } from '../../storage/lsm/record.js';
-import { EXPIRIES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Done, Outcome } from '../commands/command.js';
-import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../commands/expiry-rows.js';
-import { copyKey, keyName, systemKey, type Key } from '../commands/key.js';
-import { Step, type Evaluation } from './step.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { DiskError } from '../../ports/disk.ts';
+import { nextTurn } from '../../ports/slice.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { recordExpiresAt } from '../../storage/lsm/record.ts';
+import { EXPIRIES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Done, Outcome } from '../commands/command.ts';
+import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../commands/expiry-rows.ts';
+import { copyKey, keyName, systemKey, type Key } from '../commands/key.ts';
+import { Step, type Evaluation } from './step.ts';
 
 /** The rows of shorter ttls take less space than the history of their values, so they are not worth a disk read. */
 const MIN_TTL_MS = 3_600_000;

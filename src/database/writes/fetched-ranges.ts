@@ -6,22 +6,22 @@
 // The limits apply to the data in the ranges, not to the writes beside the scan. So only the newest change of a key is
 // kept. If the changes still exceed their budget, the range is scanned again, and that scan decides about its size.
 
-import { compareBytes } from '../../base/bytes.js';
-import { covers, type KeyRange } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Semaphore } from '../../base/semaphore.js';
-import type { Revision } from '../../base/times.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Group } from '../../replication/groups/group.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { visitRows } from '../../storage/engine/visit-rows.js';
-import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf } from '../../storage/lsm/row-key.js';
-import { keyName } from '../commands/key.js';
-import type { RangeRow, RangeRows, WantedRange } from '../commands/state.js';
-import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../commands/write-limits.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { covers, type KeyRange } from '../../base/key-ranges.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Semaphore } from '../../base/semaphore.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { TrackedRange } from '../../replication/groups/tracked-reads.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { visitRows } from '../../storage/engine/visit-rows.ts';
+import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.ts';
+import { LATEST, spaceOf } from '../../storage/lsm/row-key.ts';
+import { keyName } from '../commands/key.ts';
+import type { RangeRow, RangeRows, WantedRange } from '../commands/state.ts';
+import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../commands/write-limits.ts';
 
 type RangeSource = Pick<Engine, 'scan' | 'history'>;
 

@@ -6,15 +6,15 @@
 // former count towards the limits of a write. When they pass one, the reading ends: the next evaluation
 // refuses the write before it comes to a key that was not read.
 
-import { equalRanges } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import { IndexRows, type Index } from '../commands/index-rows.js';
-import type { IndexSet } from '../commands/index-set.js';
-import { keyName, type Key } from '../commands/key.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { TrackedRead } from '../../replication/groups/tracked-reads.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { entryBytesOf, StoredRows } from './stored-rows.js';
+import { equalRanges } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import { IndexRows, type Index } from '../commands/index-rows.ts';
+import type { IndexSet } from '../commands/index-set.ts';
+import { keyName, type Key } from '../commands/key.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { TrackedRead } from '../../replication/groups/tracked-reads.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { entryBytesOf, StoredRows } from './stored-rows.ts';
 
 /** This many values of one write are read at a time. */
 const CONCURRENT_READS = 32;

@@ -1,16 +1,16 @@
-import { copyBytes } from '../../base/bytes.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { FoundRecord } from '../../storage/engine/point-read.js';
-import { recordPayloadStart } from '../../storage/lsm/record.js';
-import { USER_DATA } from '../../storage/lsm/row-key.js';
-import { keyName, type Key } from '../commands/key.js';
-import type { TrackedRead, TrackedReads } from '../../replication/groups/tracked-reads.js';
-import type { FetchedRanges } from './fetched-ranges.js';
-import type { FetchedRows } from './fetched-rows.js';
-import type { MemoryWait } from '../../ports/memory-budget.js';
-import { ResponseMemory } from '../../ports/response-memory.js';
-import type { RangeCheck } from './range-check.js';
-import { workSpecOf, type Work } from './step.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { FoundRecord } from '../../storage/engine/point-read.ts';
+import { recordPayloadStart } from '../../storage/lsm/record.ts';
+import { USER_DATA } from '../../storage/lsm/row-key.ts';
+import { keyName, type Key } from '../commands/key.ts';
+import type { TrackedRead, TrackedReads } from '../../replication/groups/tracked-reads.ts';
+import type { FetchedRanges } from './fetched-ranges.ts';
+import type { FetchedRows } from './fetched-rows.ts';
+import type { MemoryWait } from '../../ports/memory-budget.ts';
+import { ResponseMemory } from '../../ports/response-memory.ts';
+import type { RangeCheck } from './range-check.ts';
+import { workSpecOf, type Work } from './step.ts';
 
 /** What a write has waited for between its evaluations. Must be closed. */
 export class Fetched {

@@ -3,20 +3,20 @@
 // computed, and those that differ join the entry. If the old value is on disk, the evaluation continues
 // to find all such keys. The writer then drops it, has them read, and evaluates again.
 
-import { copyBytes } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import { indexRowPayload, IndexRows, isSpelledRow, type Index } from '../commands/index-rows.js';
-import { IndexSet } from '../commands/index-set.js';
-import type { Key } from '../commands/key.js';
-import type { IndexUpkeep, ValueToStore } from '../commands/state.js';
-import { MAX_INDEX_ROWS, MAX_INDEX_STEPS } from '../commands/write-limits.js';
-import { spentSteps } from '../../encoding/json/work-budget.js';
-import { ABSENT, BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { FetchedRows, FetchedValue, MissingValue } from './fetched-rows.js';
-import { hasExpired, entryBytesOf, StoredRows } from './stored-rows.js';
+import { copyBytes } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import { indexRowPayload, IndexRows, isSpelledRow, type Index } from '../commands/index-rows.ts';
+import { IndexSet } from '../commands/index-set.ts';
+import type { Key } from '../commands/key.ts';
+import type { IndexUpkeep, ValueToStore } from '../commands/state.ts';
+import { MAX_INDEX_ROWS, MAX_INDEX_STEPS } from '../commands/write-limits.ts';
+import { spentSteps } from '../../encoding/json/work-budget.ts';
+import { ABSENT, BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { FetchedRows, FetchedValue, MissingValue } from './fetched-rows.ts';
+import { hasExpired, entryBytesOf, StoredRows } from './stored-rows.ts';
 
 /** It is above every id, and still a small integer for V8. */
 const ANY_EPOCH = 2 ** 30 - 1;

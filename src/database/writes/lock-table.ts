@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import type { Done, Outcome } from '../commands/command.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { Evaluation, Work } from './step.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Done, Outcome } from '../commands/command.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { Evaluation, Work } from './step.ts';
 
 /**
  * 'refuse': an older transaction has one of the keys, so a younger one must not wait (wait-die).

@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
-import { SLICE_MS } from '../../ports/slice.js';
-import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
+import { CairnError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.ts';
+import { SLICE_MS } from '../../ports/slice.ts';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.ts';
 
 /**
  * Admission control for patches. A patch of a value of 1 MiB takes 10 to 50 ms. So all patches share

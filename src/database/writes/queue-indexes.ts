@@ -5,17 +5,17 @@
 // `create_revision`. An index follows the leader's log, unapplied entries included, and is valid only in one term (rule
 // queue-indexes-follow-the-log). An index is only a cache. Without the index, the next request scans the range.
 
-import { binarySearch } from '../../base/binary-search.js';
-import { compareBytes } from '../../base/bytes.js';
-import { decodeText } from '../../base/decode-text.js';
-import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
-import { isTombstone, recordEtcdFields } from '../../storage/lsm/record.js';
-import { USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Queue, RangeRow, Version } from '../commands/state.js';
+import { binarySearch } from '../../base/binary-search.ts';
+import { compareBytes } from '../../base/bytes.ts';
+import { decodeText } from '../../base/decode-text.ts';
+import { covers, disjoint, type KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { TrackedRange } from '../../replication/groups/tracked-reads.ts';
+import { isTombstone, recordEtcdFields } from '../../storage/lsm/record.ts';
+import { USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { Queue, RangeRow, Version } from '../commands/state.ts';
 
 const MAX_INDEXES = 16;
 /** The bound on all indexes together, which is enough for about 100,000 waiters. */

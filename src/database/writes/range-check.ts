@@ -5,23 +5,23 @@
 // A short scan runs within the evaluation. A longer scan, or a scan that needs the disk, runs in time slices while other
 // writes go on. The check then also looks at the rows that are applied meanwhile, so no range is scanned twice.
 
-import { compareRanges } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { contains, covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.js';
-import type { Group } from '../../replication/groups/group.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
-import { isCorruption } from '../../storage/engine/damage/read-errors.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Cursor } from '../../storage/lsm/cursor.js';
-import { recordExpiresAt } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { ReadRange } from '../commands/state.js';
-import { keyLocked } from './lock-table.js';
-import { historyGone } from '../../storage/engine/history-gone.js';
+import { compareRanges } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { contains, covers, disjoint, type KeyRange } from '../../base/key-ranges.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { TrackedRange } from '../../replication/groups/tracked-reads.ts';
+import { isCorruption } from '../../storage/engine/damage/read-errors.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Cursor } from '../../storage/lsm/cursor.ts';
+import { recordExpiresAt } from '../../storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { ReadRange } from '../commands/state.ts';
+import { keyLocked } from './lock-table.ts';
+import { historyGone } from '../../storage/engine/history-gone.ts';
 
 /** So many rows take about 0.1 ms. */
 const STEPS_AT_ONCE = 256;

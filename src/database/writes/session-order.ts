@@ -6,18 +6,18 @@
 // The wait for a turn has no timer, because a rejected write would be passed by its successors. The write that has the
 // turn has the timeouts of its own waits, so the chain advances.
 
-import type { CairnError } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import { KeyLatches, type LatchRequest } from '../../base/key-latches.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Clock } from '../../ports/clock.js';
-import type { QueueQuota } from '../../ports/queue-pool.js';
-import { SLICE_MS } from '../../ports/slice.js';
-import type { Command, Done } from '../commands/command.js';
-import { keyName } from '../commands/key.js';
-import { callerGone, isAbandoned } from '../commands/parts.js';
-import { writtenKeysOf } from '../commands/txn.js';
-import { workSpecOf, type Work } from './step.js';
+import type { CairnError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { KeyLatches, type LatchRequest } from '../../base/key-latches.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { QueueQuota } from '../../ports/queue-pool.ts';
+import { SLICE_MS } from '../../ports/slice.ts';
+import type { Command, Done } from '../commands/command.ts';
+import { keyName } from '../commands/key.ts';
+import { callerGone, isAbandoned } from '../commands/parts.ts';
+import { writtenKeysOf } from '../commands/txn.ts';
+import { workSpecOf, type Work } from './step.ts';
 
 const NO_NAMES: readonly string[] = [];
 

@@ -1,15 +1,15 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
-import type { CommandSpec } from '../commands/command-spec.js';
-import { specOf } from '../commands/command-table.js';
-import { TXN_SPEC } from '../commands/txn.js';
-import type { Command, Outcome, Txn } from '../commands/command.js';
-import type { NeedsFetch, State } from '../commands/state.js';
-import type { WriteLimits } from '../commands/write-limits.js';
-import { hasFilter } from '../commands/filter-condition.js';
-import type { Key } from '../commands/key.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
+import type { CommandSpec } from '../commands/command-spec.ts';
+import { specOf } from '../commands/command-table.ts';
+import { TXN_SPEC } from '../commands/txn.ts';
+import type { Command, Outcome, Txn } from '../commands/command.ts';
+import type { NeedsFetch, State } from '../commands/state.ts';
+import type { WriteLimits } from '../commands/write-limits.ts';
+import { hasFilter } from '../commands/filter-condition.ts';
+import type { Key } from '../commands/key.ts';
 
 /** What work is evaluated with. */
 export interface Evaluation {

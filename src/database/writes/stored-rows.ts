@@ -1,8 +1,8 @@
-import type { Revision } from '../../base/times.js';
-import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.js';
-import type { Key } from '../commands/key.js';
-import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
-import { FLAG_CONTENT_TYPE, FLAG_TOMBSTONE, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
+import type { Revision } from '../../base/times.ts';
+import { indexRowPayload, IndexRows, type Index } from '../commands/index-rows.ts';
+import type { Key } from '../commands/key.ts';
+import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.ts';
+import { FLAG_CONTENT_TYPE, FLAG_TOMBSTONE, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.ts';
 
 /** The index rows of a stored value. One object serves many values in turn. */
 export class StoredRows {

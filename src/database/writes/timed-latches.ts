@@ -1,8 +1,8 @@
-import type { CairnError } from '../../base/errors.js';
-import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
-import type { Clock } from '../../ports/clock.js';
-import type { QueueQuota } from '../../ports/queue-pool.js';
-import { workSpecOf, type Work } from './step.js';
+import type { CairnError } from '../../base/errors.ts';
+import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { QueueQuota } from '../../ports/queue-pool.ts';
+import { workSpecOf, type Work } from './step.ts';
 
 /** The latches of one write. */
 export interface WriteLatches {

@@ -1,8 +1,8 @@
-import type { CairnError } from '../../base/errors.js';
-import type { IndexSet } from '../commands/index-set.js';
-import type { NeedsFetch, State } from '../commands/state.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { RowWriter } from '../../replication/groups/rows.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { IndexSet } from '../commands/index-set.ts';
+import type { NeedsFetch, State } from '../commands/state.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
 
 /**
  * Checks the values of one write after the other against their schemas, while the write is

@@ -1,7 +1,7 @@
-import { CorruptionError } from '../../base/errors.js';
-import type { SyncDisk } from '../../ports/disk.js';
-import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
-import { correctOneByte, crc32c } from './crc32c.js';
+import { CorruptionError } from '../../base/errors.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
+import { readFileSync, replaceFileSync } from '../../ports/file-io.ts';
+import { correctOneByte, crc32c } from './crc32c.ts';
 
 /** The checksum, between two line feeds. */
 const TRAILER_BYTES = 10;

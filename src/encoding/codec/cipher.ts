@@ -13,12 +13,12 @@
  * single entries.
  */
 import { createCipheriv, createDecipheriv, createHmac, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
-import { writeUint32 } from '../../base/bytes.js';
-import { CorruptionError } from '../../base/errors.js';
-import { keyIdText, readKeyId, writeKeyId, type KeyId } from '../../base/key-id.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Random } from '../../ports/random.js';
-import { KEY_BYTES, type MasterKey } from './encryption-keys.js';
+import { writeUint32 } from '../../base/bytes.ts';
+import { CorruptionError } from '../../base/errors.ts';
+import { keyIdText, readKeyId, writeKeyId, type KeyId } from '../../base/key-id.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Random } from '../../ports/random.ts';
+import { KEY_BYTES, type MasterKey } from './encryption-keys.ts';
 
 const ALGORITHM = 'aes-256-gcm';
 const NONCE_AT = 4;

@@ -1,8 +1,8 @@
-import { readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
-import { copyShared, NATIVE_COPY_BYTES } from '../../base/shared-copy.js';
-import { FRAME_HEADER_BYTES } from './frame.js';
-import type { ByteWriter } from './items/byte-writer.js';
-import type { ItemView } from './versions.js';
+import { readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
+import { copyShared, NATIVE_COPY_BYTES } from '../../base/shared-copy.ts';
+import { FRAME_HEADER_BYTES } from './frame.ts';
+import type { ByteWriter } from './items/byte-writer.ts';
+import type { ItemView } from './versions.ts';
 
 /**
  * Hand-written encoders and decoders for the most frequent messages of proto/client.proto: plain

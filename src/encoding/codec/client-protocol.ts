@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs/minimal.js';
-import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import { encodeFrame } from './encode-frame.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import { encodeFrame } from './encode-frame.ts';
 import { cairn } from './generated/client.js';
 
 /** Names and limits of the client protocol (proto/README.md). */

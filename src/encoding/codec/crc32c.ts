@@ -1,4 +1,4 @@
-import { requireNative } from '../../base/native-module.js';
+import { requireNative } from '../../base/native-module.ts';
 
 const { crc32c: nativeCrc32c } = requireNative('@node-rs/crc32') as typeof import('@node-rs/crc32');
 

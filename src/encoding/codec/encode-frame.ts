@@ -2,8 +2,8 @@
 // small frames one behind the other into a shared slab, which is freed when none of its frames is referenced.
 
 import protobuf from 'protobufjs/minimal.js';
-import { copyBytes } from '../../base/bytes.js';
-import { FRAME_HEADER_BYTES, writeFrameHeader } from './frame.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { FRAME_HEADER_BYTES, writeFrameHeader } from './frame.ts';
 
 const SLAB_BYTES = 16 << 10;
 /** A slab with less room is not used again. */

@@ -3,8 +3,8 @@
  * nothing themselves: each file has a key that is derived from one of them (cipher.ts).
  */
 import { createHmac } from 'node:crypto';
-import { CairnError } from '../../base/errors.js';
-import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
+import { CairnError } from '../../base/errors.ts';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.ts';
 
 export const KEY_BYTES = 32;
 /** The maximum number of keys in one key list. */

@@ -1,9 +1,9 @@
 // The generated encoder needs all keys of a list as objects, and grows one buffer by doubling. A list would then take
 // several times its size. This writer copies each key once, from the table's block into the bytes that are sent.
 
-import { copyShared } from '../../base/shared-copy.js';
-import type { KeyValue } from './etcd-messages.js';
-import { bytesFieldBytes, varintFieldBytes, writeVarintField } from './varint.js';
+import { copyShared } from '../../base/shared-copy.ts';
+import type { KeyValue } from './etcd-messages.ts';
+import { bytesFieldBytes, varintFieldBytes, writeVarintField } from './varint.ts';
 
 /** The protobuf tags of `RangeResponse.kvs`, and of the fields of a KeyValue. */
 const TAGS = { kvs: 0x12, key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };

@@ -1,7 +1,7 @@
 // The types of proto/etcd.proto. A decoded message inherits its default values from a prototype, so an object spread
 // loses them. Its bytes are views of the encoded message.
 
-import type { AuthMessages } from './etcd-auth-messages.js';
+import type { AuthMessages } from './etcd-auth-messages.ts';
 
 export interface ResponseHeader {
   readonly clusterId?: bigint;

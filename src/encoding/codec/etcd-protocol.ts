@@ -3,8 +3,8 @@
 
 import { createRequire } from 'node:module';
 import protobuf from 'protobufjs/minimal.js';
-import { CairnError } from '../../base/errors.js';
-import type { EtcdMessages } from './etcd-messages.js';
+import { CairnError } from '../../base/errors.ts';
+import type { EtcdMessages } from './etcd-messages.ts';
 
 export type MessageName = keyof EtcdMessages;
 

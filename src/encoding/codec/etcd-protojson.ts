@@ -5,8 +5,8 @@ import { createRequire } from 'node:module';
 import type * as Protobuf from 'protobufjs';
 import type * as ProtoJson from 'protobufjs/ext/protojson.js';
 import protobuf from 'protobufjs/minimal.js';
-import { CairnError } from '../../base/errors.js';
-import { MAX_REQUEST_FIELDS, type MessageName } from './etcd-protocol.js';
+import { CairnError } from '../../base/errors.ts';
+import { MAX_REQUEST_FIELDS, type MessageName } from './etcd-protocol.ts';
 
 interface Library {
   readonly root: Protobuf.Root;

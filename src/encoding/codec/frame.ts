@@ -1,6 +1,6 @@
-import { allocateUnfilled } from '../../base/allocate-unfilled.js';
-import { NO_BYTES, readUint32, writeUint32 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
+import { allocateUnfilled } from '../../base/allocate-unfilled.ts';
+import { NO_BYTES, readUint32, writeUint32 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
 
 /** A frame of the client protocol: a u32 little-endian length, then a message (proto/README.md). */
 export const FRAME_HEADER_BYTES = 4;

@@ -1,8 +1,8 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import { parseJsonString } from '../../base/chosen-names.js';
-import { decodeText } from '../../base/decode-text.js';
-import { NumberParts } from './number-parts.js';
-import { CairnError } from '../../base/errors.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { parseJsonString } from '../../base/chosen-names.ts';
+import { decodeText } from '../../base/decode-text.ts';
+import { NumberParts } from './number-parts.ts';
+import { CairnError } from '../../base/errors.ts';
 
 /** How deep arrays and objects may be nested. `[]` has depth 1. */
 export const MAX_JSON_DEPTH = 128;

@@ -5,10 +5,10 @@
 // must then not put the older content back. It renames its copy only if the content is unchanged, and the owner removes
 // the copy if that rename is under way. So the rename either precedes the owner's write, or fails.
 
-import { Semaphore } from '../../base/semaphore.js';
-import { DiskError, type Disk, type SyncDisk } from '../../ports/disk.js';
-import { isDamage, parentDirectory, readFile, writeNewFile } from '../../ports/file-io.js';
-import { decodeCheckedJson, encodeCheckedJson, readCheckedJson, replaceCheckedJson } from './checked-json.js';
+import { Semaphore } from '../../base/semaphore.ts';
+import { DiskError, type Disk, type SyncDisk } from '../../ports/disk.ts';
+import { isDamage, parentDirectory, readFile, writeNewFile } from '../../ports/file-io.ts';
+import { decodeCheckedJson, encodeCheckedJson, readCheckedJson, replaceCheckedJson } from './checked-json.ts';
 
 const COPY_SUFFIX = '.copy';
 

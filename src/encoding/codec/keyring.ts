@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
-import { FileCipher } from './cipher.js';
-import { NO_KEYS, type KeyList } from './encryption-keys.js';
+import { CairnError } from '../../base/errors.ts';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.ts';
+import { FileCipher } from './cipher.ts';
+import { NO_KEYS, type KeyList } from './encryption-keys.ts';
 
 /** The keys of one data directory. Plain data, so that it can be sent to a thread. */
 export interface DirectoryKeys extends KeyList {

@@ -1,5 +1,5 @@
-import { readUint32 } from '../../base/bytes.js';
-import { LZ4_PREFIX_BYTES } from './lz4.js';
+import { readUint32 } from '../../base/bytes.ts';
+import { LZ4_PREFIX_BYTES } from './lz4.ts';
 
 const MIN_MATCH_BYTES = 4;
 /** A length of 15 in a token continues in the following bytes. */

@@ -1,6 +1,6 @@
-import { copyBytes, readUint32, writeUint32 } from '../../base/bytes.js';
-import { CorruptionError } from '../../base/errors.js';
-import { requireNative } from '../../base/native-module.js';
+import { copyBytes, readUint32, writeUint32 } from '../../base/bytes.ts';
+import { CorruptionError } from '../../base/errors.ts';
+import { requireNative } from '../../base/native-module.ts';
 
 const { compressSync, uncompressSync } = requireNative('lz4-napi') as typeof import('lz4-napi');
 

@@ -2,11 +2,11 @@
 // cost more than reading it. So the items of a page stay encoded, as the field `items` of PartAnswer
 // (proto/peer.proto), and are read in place.
 
-import { writeUint53 } from '../../base/bytes.js';
-import type { ByteWriter } from './items/byte-writer.js';
-import { FieldReader } from './peer-fields.js';
-import { MAX_VARINT_BYTES, bytesFieldBytes, varintFieldBytes, writeVarintField } from './varint.js';
-import type { ItemView } from './versions.js';
+import { writeUint53 } from '../../base/bytes.ts';
+import type { ByteWriter } from './items/byte-writer.ts';
+import { FieldReader } from './peer-fields.ts';
+import { MAX_VARINT_BYTES, bytesFieldBytes, varintFieldBytes, writeVarintField } from './varint.ts';
+import type { ItemView } from './versions.ts';
 
 const TAG_ITEM = 0x0a;
 const TAG_DONE = 0x10;

@@ -1,9 +1,9 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import type { KeyGroups } from '../../base/key-groups.js';
-import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
-import { DONE_FIELD, PartItems } from './part-items.js';
-import { decodePeerMessage, peerWire } from './peer-protocol.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { KeyGroups } from '../../base/key-groups.ts';
+import { principalOf, rolesField, userField, type Principal } from '../../base/principal.ts';
+import { DONE_FIELD, PartItems } from './part-items.ts';
+import { decodePeerMessage, peerWire } from './peer-protocol.ts';
 
 /** The keys in [startKey, endKey) by bytes. */
 export interface PartRange {

@@ -1,6 +1,6 @@
-import { NO_BYTES, readUint53 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { MAX_PEER_REVISION } from './peer-protocol.js';
+import { NO_BYTES, readUint53 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { MAX_PEER_REVISION } from './peer-protocol.ts';
 
 const WIRE_VARINT = 0;
 const WIRE_FIXED64 = 1;

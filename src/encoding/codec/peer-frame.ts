@@ -1,7 +1,7 @@
-import { readUint32, writeUint32 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { crc32c } from './crc32c.js';
-import { FRAME_HEADER_BYTES, FrameSplitter } from './frame.js';
+import { readUint32, writeUint32 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { crc32c } from './crc32c.ts';
+import { FRAME_HEADER_BYTES, FrameSplitter } from './frame.ts';
 
 /**
  * A frame between nodes: the length of the rest, the CRC32C of the body (both u32 little endian),

@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs/minimal.js';
-import { decode } from './client-protocol.js';
+import { decode } from './client-protocol.ts';
 import { cairn } from './generated/peer.js';
-import { encodePeerFrame } from './peer-frame.js';
+import { encodePeerFrame } from './peer-frame.ts';
 
 /**
  * Names and limits of the protocol between nodes (peers/PEER-PROTOCOL.md), and the codec of its

@@ -6,11 +6,11 @@
 // A page that is requested with `after` therefore wraps its cursor: version u8, checksum u32 of the cursor alone, cursor.
 // Other pages return the bare cursor.
 
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import { covers, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { covers, type KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
 
 const VERSION = 1;
 const HEADER_BYTES = 1 + 4 + 8;

@@ -1,4 +1,4 @@
-import { decodePeerMessage, peerWire } from './peer-protocol.js';
+import { decodePeerMessage, peerWire } from './peer-protocol.ts';
 
 /** A member of a group as its leader reports it. */
 export interface ReportedMember {

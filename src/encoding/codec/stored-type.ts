@@ -1,5 +1,5 @@
-import { isJsonType } from '../../base/media-type.js';
-import { jsonProblem } from './json-scan.js';
+import { isJsonType } from '../../base/media-type.ts';
+import { jsonProblem } from './json-scan.ts';
 
 /**
  * JSON is stored without a content type. Clients may name it all the same, in any spelling. Bytes that are not JSON

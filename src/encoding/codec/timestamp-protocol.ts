@@ -1,5 +1,5 @@
-import { CairnError } from '../../base/errors.js';
-import { decodePeerMessage, peerWire } from './peer-protocol.js';
+import { CairnError } from '../../base/errors.ts';
+import { decodePeerMessage, peerWire } from './peer-protocol.ts';
 
 /** See InstantStep in proto/peer.proto. */
 export type TimestampStep = 'fence' | 'advance' | 'confirm' | 'release' | 'close' | 'now';

@@ -1,4 +1,4 @@
-import { CorruptionError } from '../../base/errors.js';
+import { CorruptionError } from '../../base/errors.ts';
 
 /**
  * LEB128: 7 bits a byte, lowest first, the top bit set on all but the last. Values are integers in

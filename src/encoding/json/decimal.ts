@@ -1,4 +1,4 @@
-import { spend } from './work-budget.js';
+import { spend } from './work-budget.ts';
 
 const ZERO = 0x30;
 

@@ -1,8 +1,8 @@
-import { nameKey } from '../../base/chosen-names.js';
-import type { JsonText } from './json-text.js';
-import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.js';
-import { arrayIndex } from './pointer.js';
-import { spend } from './work-budget.js';
+import { nameKey } from '../../base/chosen-names.ts';
+import type { JsonText } from './json-text.ts';
+import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.ts';
+import { arrayIndex } from './pointer.ts';
+import { spend } from './work-budget.ts';
 
 // A document while a patch changes it. Only the arrays and objects that an operation reaches into
 // are split into pieces. All other text stays whole, and `write.ts` copies it unchanged.

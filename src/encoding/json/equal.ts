@@ -1,12 +1,12 @@
-import { equalRanges } from '../../base/bytes.js';
-import { xxHash32 } from '../../base/hash.js';
-import { NINE, ZERO } from '../codec/json-scan.js';
-import { canonicalNumber, sameNumber } from './decimal.js';
-import type { TextValue } from './draft.js';
-import { unescapeInto } from './filter/strings.js';
-import type { JsonText } from './json-text.js';
-import { MemberFinder } from './member-finder.js';
-import { spend } from './work-budget.js';
+import { equalRanges } from '../../base/bytes.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { NINE, ZERO } from '../codec/json-scan.ts';
+import { canonicalNumber, sameNumber } from './decimal.ts';
+import type { TextValue } from './draft.ts';
+import { unescapeInto } from './filter/strings.ts';
+import type { JsonText } from './json-text.ts';
+import { MemberFinder } from './member-finder.ts';
+import { spend } from './work-budget.ts';
 
 const FNV_PRIME = 0x01000193;
 

@@ -1,6 +1,6 @@
-import type { JsonText } from './json-text.js';
-import { MemberFinder } from './member-finder.js';
-import { arrayIndex, type Pointer } from './pointer.js';
+import type { JsonText } from './json-text.ts';
+import { MemberFinder } from './member-finder.ts';
+import { arrayIndex, type Pointer } from './pointer.ts';
 
 /** The value at a pointer, relative to `from`. Null if it is missing, or if a duplicate name makes it ambiguous. */
 export function findValue(text: JsonText, { steps }: Pointer, from = 0): number | null {

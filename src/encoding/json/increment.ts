@@ -1,9 +1,9 @@
-import { CairnError } from '../../base/errors.js';
-import { safeIntegerOf } from './decimal.js';
-import { findValue } from './find.js';
-import { JsonPatch } from './json-patch.js';
-import { JsonText } from './json-text.js';
-import { parsePointer, pointerTo, type Pointer } from './pointer.js';
+import { CairnError } from '../../base/errors.ts';
+import { safeIntegerOf } from './decimal.ts';
+import { findValue } from './find.ts';
+import { JsonPatch } from './json-patch.ts';
+import { JsonText } from './json-text.ts';
+import { parsePointer, pointerTo, type Pointer } from './pointer.ts';
 
 interface Counter {
   readonly path: string;

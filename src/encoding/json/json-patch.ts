@@ -1,14 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import { jsonProblem, MAX_JSON_DEPTH } from '../codec/json-scan.js';
-import { Container, Item, TextValue } from './draft.js';
-import { equalValues } from './equal.js';
-import { JsonText } from './json-text.js';
-import { REPEATED } from './member-finder.js';
-import { kindOf, parseOperations, type Operation } from './operations.js';
-import { arrayIndex, shortened, type Pointer } from './pointer.js';
-import { withinSizeLimit } from './patched-value.js';
-import { writeDraft } from './write.js';
-import { spend } from './work-budget.js';
+import { CairnError } from '../../base/errors.ts';
+import { jsonProblem, MAX_JSON_DEPTH } from '../codec/json-scan.ts';
+import { Container, Item, TextValue } from './draft.ts';
+import { equalValues } from './equal.ts';
+import { JsonText } from './json-text.ts';
+import { REPEATED } from './member-finder.ts';
+import { kindOf, parseOperations, type Operation } from './operations.ts';
+import { arrayIndex, shortened, type Pointer } from './pointer.ts';
+import { withinSizeLimit } from './patched-value.ts';
+import { writeDraft } from './write.ts';
+import { spend } from './work-budget.ts';
 
 /**
  * How much the operations of one patch may read, in multiples of the largest value. `copy` and

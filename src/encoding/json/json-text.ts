@@ -1,8 +1,8 @@
-import { parseJsonString } from '../../base/chosen-names.js';
-import { decodeText } from '../../base/decode-text.js';
-import { CairnError } from '../../base/errors.js';
-import { skipContainer } from './filter/skip.js';
-import { spend } from './work-budget.js';
+import { parseJsonString } from '../../base/chosen-names.ts';
+import { decodeText } from '../../base/decode-text.ts';
+import { CairnError } from '../../base/errors.ts';
+import { skipContainer } from './filter/skip.ts';
+import { spend } from './work-budget.ts';
 
 const SPACE = 0x20;
 const QUOTE = 0x22;

@@ -1,8 +1,8 @@
-import { equalRanges } from '../../base/bytes.js';
-import { nameKey } from '../../base/chosen-names.js';
-import type { JsonText } from './json-text.js';
-import { encodeShortAscii, SHORT_ASCII } from './short-ascii.js';
-import { spend } from './work-budget.js';
+import { equalRanges } from '../../base/bytes.ts';
+import { nameKey } from '../../base/chosen-names.ts';
+import type { JsonText } from './json-text.ts';
+import { encodeShortAscii, SHORT_ASCII } from './short-ascii.ts';
+import { spend } from './work-budget.ts';
 
 /** Results of a search when no member, or more than one, has the name. */
 export const ABSENT_MEMBER = -1;

@@ -1,12 +1,12 @@
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import { validateJson } from '../codec/json-scan.js';
-import { JsonText } from './json-text.js';
-import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
-import { withinSizeLimit } from './patched-value.js';
-import { pointerTo, shortened } from './pointer.js';
-import { findUpdateSyntax } from './update-syntax.js';
-import { TextWriter } from './write.js';
-import { spend } from './work-budget.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import { validateJson } from '../codec/json-scan.ts';
+import { JsonText } from './json-text.ts';
+import { ABSENT_MEMBER, MemberFinder } from './member-finder.ts';
+import { withinSizeLimit } from './patched-value.ts';
+import { pointerTo, shortened } from './pointer.ts';
+import { findUpdateSyntax } from './update-syntax.ts';
+import { TextWriter } from './write.ts';
+import { spend } from './work-budget.ts';
 
 /** The limit for all objects of a patch together. */
 export const MAX_PATCH_MEMBERS = 10_000;

@@ -1,10 +1,10 @@
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import { validateJson } from '../codec/json-scan.js';
-import { TextValue } from './draft.js';
-import { JsonText } from './json-text.js';
-import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.js';
-import { parsePointer, shortened, type Pointer } from './pointer.js';
-import { spend } from './work-budget.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import { validateJson } from '../codec/json-scan.ts';
+import { TextValue } from './draft.ts';
+import { JsonText } from './json-text.ts';
+import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.ts';
+import { parsePointer, shortened, type Pointer } from './pointer.ts';
+import { spend } from './work-budget.ts';
 
 /** One operation of a JSON patch (RFC 6902 section 4). */
 export type Operation =

@@ -1,7 +1,7 @@
-import { JsonPatch } from './json-patch.js';
-import { MergePatch } from './merge-patch.js';
-import { Update } from './update/update.js';
-import { spend } from './work-budget.js';
+import { JsonPatch } from './json-patch.ts';
+import { MergePatch } from './merge-patch.ts';
+import { Update } from './update/update.ts';
+import { spend } from './work-budget.ts';
 
 export type PatchFormat = 'merge' | 'json' | 'update';
 export type ParsedPatch = MergePatch | JsonPatch | Update;

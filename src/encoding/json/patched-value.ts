@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 
 /** Throws `too_large` if `text` is null. */
 export function withinSizeLimit(text: Uint8Array | null, maxValueBytes: number): Uint8Array {

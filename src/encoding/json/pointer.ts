@@ -1,6 +1,6 @@
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import { MAX_JSON_DEPTH } from '../codec/json-scan.js';
-import { spend } from './work-budget.js';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import { MAX_JSON_DEPTH } from '../codec/json-scan.ts';
+import { spend } from './work-budget.ts';
 
 /** A JSON pointer (RFC 6901). */
 export interface Pointer {

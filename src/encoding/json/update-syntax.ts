@@ -2,8 +2,8 @@
 // would overwrite `n` with an object, and a list of operations would replace the whole value. This file finds such
 // mistakes, so that they are rejected. A JSON patch can still write any name and any value.
 
-import type { JsonText } from './json-text.js';
-import { pointerTo } from './pointer.js';
+import type { JsonText } from './json-text.ts';
+import { pointerTo } from './pointer.ts';
 
 export interface UpdateSyntax {
   /** A JSON pointer into the patch. */

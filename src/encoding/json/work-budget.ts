@@ -4,7 +4,7 @@
 // So the code in this folder counts its work in *steps* of some 50 ns, and a budget ends the work when the steps are used
 // up. All of it is synchronous, so the thread has one counter, and no function has to pass a budget on.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 
 /** The limit for a patch, and for a transaction in one partition. */
 export const MAX_WORK_STEPS = 4_500_000;

@@ -1,10 +1,10 @@
 // Turns a patched document (draft.ts) back into JSON text. The parts that the patch has not changed are copied byte
 // for byte, so they keep their white space and the spelling of their numbers.
 
-import { ABSENT_MEMBER } from './member-finder.js';
-import { Item, TextValue, type Container, type Draft, type UnchangedRun } from './draft.js';
-import { encodeShortAscii, SHORT_ASCII } from './short-ascii.js';
-import { spend } from './work-budget.js';
+import { ABSENT_MEMBER } from './member-finder.ts';
+import { Item, TextValue, type Container, type Draft, type UnchangedRun } from './draft.ts';
+import { encodeShortAscii, SHORT_ASCII } from './short-ascii.ts';
+import { spend } from './work-budget.ts';
 
 const COMMA = Buffer.from(',');
 /** Most patches add less than this, so the result is not copied into a larger buffer. */

@@ -1,8 +1,8 @@
 import os from 'node:os';
 import path from 'node:path';
-import { CairnError } from '../../base/errors.js';
-import type { TargetSettings } from '../../ports/backup-target.js';
-import { decodeAsciiFormat, readUserBytes } from '../disk/user-text.js';
+import { CairnError } from '../../base/errors.ts';
+import type { TargetSettings } from '../../ports/backup-target.ts';
+import { decodeAsciiFormat, readUserBytes } from '../disk/user-text.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

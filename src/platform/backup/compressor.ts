@@ -1,9 +1,9 @@
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
-import { readUint32 } from '../../base/bytes.js';
-import { CorruptionError } from '../../base/errors.js';
-import type { Compressor } from '../../ports/backup-target.js';
-import { GZIP_THREADS, gzipInParallel } from './parallel-gzip.js';
+import { readUint32 } from '../../base/bytes.ts';
+import { CorruptionError } from '../../base/errors.ts';
+import type { Compressor } from '../../ports/backup-target.ts';
+import { GZIP_THREADS, gzipInParallel } from './parallel-gzip.ts';
 
 const gzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gzip);
 const gunzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gunzip);

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 
 const PART = '[A-Za-z0-9][A-Za-z0-9._-]*';
 const NAME = new RegExp(`^${PART}(?:/${PART})*$`);

@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { errorCodeOf } from '../disk/error-code.js';
+import { CairnError } from '../../base/errors.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { errorCodeOf } from '../disk/error-code.ts';
 
 const AT_ONCE = 2;
 const LIMIT_MS = 60_000;

@@ -6,11 +6,11 @@ import { randomUUID } from 'node:crypto';
 import { constants, type Dirent } from 'node:fs';
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { CairnError } from '../../base/errors.js';
-import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
-import type { Clock } from '../../ports/clock.js';
-import { checkFileName, checkPrefix, isFileName } from './file-name.js';
-import { FolderCalls, folderError } from './folder-calls.js';
+import { CairnError } from '../../base/errors.ts';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { checkFileName, checkPrefix, isFileName } from './file-name.ts';
+import { FolderCalls, folderError } from './folder-calls.ts';
 
 /** The prefix of files that are being written. They lie in the top folder. */
 const TEMPORARY = '.cairn-part-';

@@ -1,14 +1,14 @@
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { BackupTarget, TargetSettings } from '../../ports/backup-target.js';
-import type { Clock } from '../../ports/clock.js';
-import { NodeClock } from '../node-clock.js';
-import { NodeRandom } from '../node-random.js';
-import { AwsProfile, type Environment } from './aws-profile.js';
-import { FolderTarget } from './folder-target.js';
-import { locate, quotedAddress, wrongTarget } from './s3-address.js';
-import { AwsCredentials } from './s3-credentials.js';
-import { S3Target } from './s3-target.js';
+import type { BackupTarget, TargetSettings } from '../../ports/backup-target.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { NodeClock } from '../node-clock.ts';
+import { NodeRandom } from '../node-random.ts';
+import { AwsProfile, type Environment } from './aws-profile.ts';
+import { FolderTarget } from './folder-target.ts';
+import { locate, quotedAddress, wrongTarget } from './s3-address.ts';
+import { AwsCredentials } from './s3-credentials.ts';
+import { S3Target } from './s3-target.ts';
 
 const SETTINGS = ['endpoint', 'region', 'addressing', 'sse', 'accessKeyId', 'secretAccessKey', 'sessionToken'] as const;
 

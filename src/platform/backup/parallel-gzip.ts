@@ -3,9 +3,9 @@
 
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
-import { requireNative } from '../../base/native-module.js';
-import { Semaphore } from '../../base/semaphore.js';
-import { machineLimits } from '../process/machine-limits.js';
+import { requireNative } from '../../base/native-module.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import { machineLimits } from '../process/machine-limits.ts';
 
 /** The checksum is computed on the main thread, where `zlib.crc32` would take over three times as long. */
 const { crc32 } = requireNative('@node-rs/crc32') as typeof import('@node-rs/crc32');

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
-import { CairnError } from '../../base/errors.js';
-import type { TargetSettings } from '../../ports/backup-target.js';
-import type { AwsProfile } from './aws-profile.js';
+import { CairnError } from '../../base/errors.ts';
+import type { TargetSettings } from '../../ports/backup-target.ts';
+import type { AwsProfile } from './aws-profile.ts';
 
 /** Where a store is. */
 export type S3Location = Pick<TargetSettings, 'endpoint' | 'region' | 'addressing'>;

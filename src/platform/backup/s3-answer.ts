@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { CairnError } from '../../base/errors.js';
-import { sseText, type SseSettings } from '../../base/s3-encryption.js';
+import { CairnError } from '../../base/errors.ts';
+import { sseText, type SseSettings } from '../../base/s3-encryption.ts';
 
 /** The HTTP response of a store. */
 export interface S3Answer {

@@ -1,14 +1,14 @@
 import { AwsV4Signer } from 'aws4fetch';
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { backOffMs, sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
-import { sendRequest } from '../http/send-request.js';
-import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
-import { type S3Answer, isTransientAnswer, s3Error, type S3ErrorContext } from './s3-answer.js';
-import type { CredentialSource, S3Credentials } from './s3-credentials.js';
-import { errorMessage } from '../../base/error-message.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { backOffMs, sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import { sendRequest } from '../http/send-request.ts';
+import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.ts';
+import { type S3Answer, isTransientAnswer, s3Error, type S3ErrorContext } from './s3-answer.ts';
+import type { CredentialSource, S3Credentials } from './s3-credentials.ts';
+import { errorMessage } from '../../base/error-message.ts';
 
 /** The default region is the region in the endpoint's name, or else `us-east-1`. */
 export interface S3ClientOptions extends S3Location {

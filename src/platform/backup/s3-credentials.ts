@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import { CairnError } from '../../base/errors.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { TargetSettings } from '../../ports/backup-target.js';
-import type { Clock } from '../../ports/clock.js';
-import { AwsProfile, type Environment } from './aws-profile.js';
-import { DEFAULT_REGION, wrongTarget } from './s3-address.js';
-import { SILENT_LOGGER } from '../../base/logger.js';
+import { CairnError } from '../../base/errors.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { TargetSettings } from '../../ports/backup-target.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { AwsProfile, type Environment } from './aws-profile.ts';
+import { DEFAULT_REGION, wrongTarget } from './s3-address.ts';
+import { SILENT_LOGGER } from '../../base/logger.ts';
 
 export interface S3Credentials {
   readonly accessKeyId: string;

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { CairnError } from '../../base/errors.js';
-import type { SseSettings } from '../../base/s3-encryption.js';
-import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
-import { checkFileName, checkPrefix, isFileName } from './file-name.js';
-import { endpointOf } from './s3-address.js';
-import { parseListing, type S3Answer, encryptionAdvice, errorCode, NOT_IMPLEMENTED } from './s3-answer.js';
-import { S3Client, type S3ClientOptions } from './s3-client.js';
-import { S3Versions } from './s3-versions.js';
+import { CairnError } from '../../base/errors.ts';
+import type { SseSettings } from '../../base/s3-encryption.ts';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.ts';
+import { checkFileName, checkPrefix, isFileName } from './file-name.ts';
+import { endpointOf } from './s3-address.ts';
+import { parseListing, type S3Answer, encryptionAdvice, errorCode, NOT_IMPLEMENTED } from './s3-answer.ts';
+import { S3Client, type S3ClientOptions } from './s3-client.ts';
+import { S3Versions } from './s3-versions.ts';
 
 /** Tells a writer whether an object is its own. */
 const WRITER = 'x-amz-meta-cairn-writer';

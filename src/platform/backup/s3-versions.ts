@@ -1,10 +1,10 @@
 // In a versioned bucket, a DELETE only adds a *delete marker*, and the data stays as an older version. This view of a
 // target also lists those deleted files, so that retention can choose among them. It never touches a file that is not
 // deleted. A file that somebody has deleted by mistake therefore stays recoverable for as long as it is retained.
-import type { CairnError } from '../../base/errors.js';
-import type { BackupFile, Prunable } from '../../ports/backup-target.js';
-import { elementText, errorCode, isTransientAnswer, NOT_IMPLEMENTED, type S3Answer } from './s3-answer.js';
-import type { S3Client } from './s3-client.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { BackupFile, Prunable } from '../../ports/backup-target.ts';
+import { elementText, errorCode, isTransientAnswer, NOT_IMPLEMENTED, type S3Answer } from './s3-answer.ts';
+import type { S3Client } from './s3-client.ts';
 
 interface VersionedFile {
   bytes: number;

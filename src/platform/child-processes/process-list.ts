@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
-import { readSystemFile } from '../process/machine-limits.js';
+import { readSystemFile } from '../process/machine-limits.ts';
 
 export interface ListedProcess {
   readonly pid: number;

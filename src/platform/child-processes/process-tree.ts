@@ -11,7 +11,7 @@
  * of its client.
  */
 import { randomBytes } from 'node:crypto';
-import { listProcesses, type ListedProcess } from './process-list.js';
+import { listProcesses, type ListedProcess } from './process-list.ts';
 
 /**
  * Returns a unique name, so that a nested tree has both markers. The underscore avoids the warning of `cairn` about

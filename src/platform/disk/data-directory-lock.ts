@@ -1,9 +1,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { CairnError } from '../../base/errors.js';
-import { requireNative } from '../../base/native-module.js';
-import { makeDirectoryDurablySync } from '../../ports/file-io.js';
-import { isOpenAt, NodeSyncDisk } from './node-disk.js';
+import { CairnError } from '../../base/errors.ts';
+import { requireNative } from '../../base/native-module.ts';
+import { makeDirectoryDurablySync } from '../../ports/file-io.ts';
+import { isOpenAt, NodeSyncDisk } from './node-disk.ts';
 
 const { tryLock } = requireNative('fs-native-extensions') as typeof import('fs-native-extensions');
 const LOCK_FILE = 'LOCK';

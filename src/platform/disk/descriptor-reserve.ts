@@ -15,9 +15,9 @@ import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { devNull } from 'node:os';
-import type { Logger } from '../../base/logger.js';
-import { takeFailedOpens } from './failed-opens.js';
-import { PortConnections } from './port-connections.js';
+import type { Logger } from '../../base/logger.ts';
+import { takeFailedOpens } from './failed-opens.ts';
+import { PortConnections } from './port-connections.ts';
 
 const MIN_SPARE = 8;
 const MAX_SPARE = 1024;

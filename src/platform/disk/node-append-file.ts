@@ -1,6 +1,6 @@
 import { constants, open, type FileHandle } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
-import type { AppendFile } from '../../ports/append-file.js';
+import type { AppendFile } from '../../ports/append-file.ts';
 
 const LINE_END = 0x0a;
 /**

@@ -5,10 +5,10 @@
 import fs from 'node:fs';
 import { promisify } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
-import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../../ports/disk.js';
-import { diskSpace, diskSpaceSync } from './disk-space.js';
-import { errorCodeOf } from './error-code.js';
-import { countFailedOpen } from './failed-opens.js';
+import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../../ports/disk.ts';
+import { diskSpace, diskSpaceSync } from './disk-space.ts';
+import { errorCodeOf } from './error-code.ts';
+import { countFailedOpen } from './failed-opens.ts';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DSYNC } = fs.constants;
 

@@ -2,7 +2,7 @@
 // Errors use `name` to say where the text comes from: a path, or "standard input".
 
 import { readFileSync, statSync } from 'node:fs';
-import { ChunkDecoder, encodingOf } from '../../encoding/import/text-decoder.js';
+import { ChunkDecoder, encodingOf } from '../../encoding/import/text-decoder.ts';
 
 /** The bytes are not text in a supported encoding. The message names the source, the line and the remedy. */
 export class NotTextError extends Error {

@@ -8,7 +8,7 @@
 
 import type { Http2Session } from 'node:http2';
 import type { Readable } from 'node:stream';
-import type { GrpcLimits } from './limits.js';
+import type { GrpcLimits } from './limits.ts';
 
 /** The wide windows of all connections together may hold this part of the memory budget, in addition to the budget. */
 const WIDE_WINDOWS_SHARE = 1 / 4;

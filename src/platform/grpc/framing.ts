@@ -1,8 +1,8 @@
 // What gRPC adds to HTTP/2: a prefix before each message, a timeout in the headers, and a status in the trailers.
 
 import { gunzip, gunzipSync } from 'node:zlib';
-import { CairnError } from '../../base/errors.js';
-import type { GrpcFailure } from '../../ports/grpc.js';
+import { CairnError } from '../../base/errors.ts';
+import type { GrpcFailure } from '../../ports/grpc.ts';
 
 /** One byte that tells whether the message is compressed, and its length as 32 bits, big-endian. */
 const PREFIX_BYTES = 5;

@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import http2 from 'node:http2';
 import { unescape } from 'node:querystring';
 import type { ConnectionOptions } from 'node:tls';
-import type { EtcdMessages } from '../../encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../encoding/codec/etcd-protocol.js';
-import { GRPC_CODES } from '../../ports/grpc.js';
-import { MessageSplitter, withPrefix } from './framing.js';
-import { errorMessage } from '../../base/error-message.js';
+import type { EtcdMessages } from '../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcd, type Fields, type MessageName } from '../../encoding/codec/etcd-protocol.ts';
+import { GRPC_CODES } from '../../ports/grpc.ts';
+import { MessageSplitter, withPrefix } from './framing.ts';
+import { errorMessage } from '../../base/error-message.ts';
 
 type Method = readonly [path: string, request: MessageName, response: MessageName];
 export type RequestOf<M extends Method> = Fields<EtcdMessages[M[1]]>;

@@ -3,9 +3,9 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { createServer } from '../http/node-http-library.js';
-import { Http1Stream } from './http1-stream.js';
-import type { GrpcLimits } from './limits.js';
+import { createServer } from '../http/node-http-library.ts';
+import { Http1Stream } from './http1-stream.ts';
+import type { GrpcLimits } from './limits.ts';
 
 /** Serves the requests of a connection one after the other. */
 export class Http1Connection {

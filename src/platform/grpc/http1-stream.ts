@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
 import { Duplex } from 'node:stream';
-import type { CallStream } from './http2-call.js';
+import type { CallStream } from './http2-call.ts';
 
 /** Presents a request and its response in HTTP/1 as a stream of HTTP/2. By default, each write becomes one chunk. */
 export class Http1Stream extends Duplex implements CallStream {

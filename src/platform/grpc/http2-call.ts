@@ -1,13 +1,13 @@
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Duplex } from 'node:stream';
-import { CairnError } from '../../base/errors.js';
-import { GRPC_CODES, type GrpcCall, type GrpcFailure, type GrpcReceiver, type SharedBytes } from '../../ports/grpc.js';
-import type { MemoryShare } from '../../ports/memory-budget.js';
-import type { CallWindows } from './call-windows.js';
-import { MessageSplitter, startOfMessage, timeoutMsOf, trailersOf } from './framing.js';
-import { UNCOUNTED_BYTES } from './limits.js';
-import { RequestReader, type ReaderHost } from './request-reader.js';
-import type { SharedLine } from './shared-line.js';
+import { CairnError } from '../../base/errors.ts';
+import { GRPC_CODES, type GrpcCall, type GrpcFailure, type GrpcReceiver, type SharedBytes } from '../../ports/grpc.ts';
+import type { MemoryShare } from '../../ports/memory-budget.ts';
+import type { CallWindows } from './call-windows.ts';
+import { MessageSplitter, startOfMessage, timeoutMsOf, trailersOf } from './framing.ts';
+import { UNCOUNTED_BYTES } from './limits.ts';
+import { RequestReader, type ReaderHost } from './request-reader.ts';
+import type { SharedLine } from './shared-line.ts';
 
 /** The limit that a call counts against until its stream closes. */
 type Quota = 'maxCalls' | 'maxPublicCalls' | 'maxRejectedCalls';

@@ -7,16 +7,16 @@
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { GRPC_CODES, type GrpcFailure, type JsonCall } from '../../ports/grpc.js';
-import type { MemoryBudget } from '../../ports/memory-budget.js';
-import { STATUS_CODES } from '../http/node-http-library.js';
-import { percentEncoded } from './framing.js';
-import { Http1Stream } from './http1-stream.js';
-import type { CallWindows } from './call-windows.js';
-import { Http2Call, MIN_STEP_BYTES, type CallHost, type CallStream, type UnreadMessage } from './http2-call.js';
-import { JsonMessageSplitter } from './json-splitter.js';
-import { UNCOUNTED_BYTES } from './limits.js';
-import { lineOf, SharedLine, type LineSource } from './shared-line.js';
+import { GRPC_CODES, type GrpcFailure, type JsonCall } from '../../ports/grpc.ts';
+import type { MemoryBudget } from '../../ports/memory-budget.ts';
+import { STATUS_CODES } from '../http/node-http-library.ts';
+import { percentEncoded } from './framing.ts';
+import { Http1Stream } from './http1-stream.ts';
+import type { CallWindows } from './call-windows.ts';
+import { Http2Call, MIN_STEP_BYTES, type CallHost, type CallStream, type UnreadMessage } from './http2-call.ts';
+import { JsonMessageSplitter } from './json-splitter.ts';
+import { UNCOUNTED_BYTES } from './limits.ts';
+import { lineOf, SharedLine, type LineSource } from './shared-line.ts';
 
 /** All other codes have the status 500. */
 const HTTP_STATUSES: Readonly<Record<number, number>> = {

@@ -1,5 +1,5 @@
-import { CairnError } from '../../base/errors.js';
-import { MessageSplitter } from './framing.js';
+import { CairnError } from '../../base/errors.ts';
+import { MessageSplitter } from './framing.ts';
 
 /** Base64 and the names of fields make a message larger in JSON than in protobuf. */
 export const JSON_SIZE_FACTOR = 2;

@@ -5,20 +5,20 @@
 import http2 from 'node:http2';
 import net from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Grpc, GrpcClient, GrpcListener, GrpcService } from '../../ports/grpc.js';
-import type { MemoryShare } from '../../ports/memory-budget.js';
-import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
-import { portTaken } from '../http/port-taken.js';
-import { certified } from '../network/certificates.js';
-import { clientInput } from '../network/input-scheduler.js';
-import { secureServer, type NetworkTls } from '../network/secure-sockets.js';
-import { CallWindows, maxWideConnections, type WindowHost } from './call-windows.js';
-import { Http1Connection } from './http1-connection.js';
-import { Http2Call, type CallHost } from './http2-call.js';
-import { NodeJsonCall } from './json-call.js';
-import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from './limits.js';
-import { limitCancellations, startPings, wasReset } from './session-guards.js';
-import { GO_PREFACE, repairFirstCall } from './url-authority.js';
+import type { Grpc, GrpcClient, GrpcListener, GrpcService } from '../../ports/grpc.ts';
+import type { MemoryShare } from '../../ports/memory-budget.ts';
+import type { DescriptorReserve } from '../disk/descriptor-reserve.ts';
+import { portTaken } from '../http/port-taken.ts';
+import { certified } from '../network/certificates.ts';
+import { clientInput } from '../network/input-scheduler.ts';
+import { secureServer, type NetworkTls } from '../network/secure-sockets.ts';
+import { CallWindows, maxWideConnections, type WindowHost } from './call-windows.ts';
+import { Http1Connection } from './http1-connection.ts';
+import { Http2Call, type CallHost } from './http2-call.ts';
+import { NodeJsonCall } from './json-call.ts';
+import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from './limits.ts';
+import { limitCancellations, startPings, wasReset } from './session-guards.ts';
+import { GO_PREFACE, repairFirstCall } from './url-authority.ts';
 
 export interface NodeGrpcOptions {
   /** Default: connections are not encrypted. */

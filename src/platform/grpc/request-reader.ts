@@ -3,12 +3,12 @@
 // is paused, and flow control leaves all but one window of the message with the client.
 
 import type { Readable } from 'node:stream';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { MAX_GRPC_MEMORY_WAIT_MS, type GrpcCall, type GrpcReceiver, type GrpcService } from '../../ports/grpc.js';
-import type { MemoryShare } from '../../ports/memory-budget.js';
-import type { CallWindows, ReadState } from './call-windows.js';
-import { inflate, tryInflateSmall, type MessageSplitter } from './framing.js';
-import { UNCOUNTED_BYTES, type GrpcLimits } from './limits.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { MAX_GRPC_MEMORY_WAIT_MS, type GrpcCall, type GrpcReceiver, type GrpcService } from '../../ports/grpc.ts';
+import type { MemoryShare } from '../../ports/memory-budget.ts';
+import type { CallWindows, ReadState } from './call-windows.ts';
+import { inflate, tryInflateSmall, type MessageSplitter } from './framing.ts';
+import { UNCOUNTED_BYTES, type GrpcLimits } from './limits.ts';
 
 /** A paused call buffers this much before flow control stops its client. */
 const MAX_PAUSED_BYTES = 64 << 10;

@@ -2,7 +2,7 @@
 
 import type { Http2Session, Http2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { GrpcLimits } from './limits.js';
+import type { GrpcLimits } from './limits.ts';
 
 /**
  * Beyond its limit for cancelled streams, nghttp2 sends GOAWAY with an error, and some clients then fail all their

@@ -2,9 +2,9 @@
 // gigabytes. So streams that send an equal message at the same time share one line of JSON.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { errorOrThrow } from '../../base/errors.js';
-import { MAX_GRPC_MEMORY_WAIT_MS, type SharedBytes } from '../../ports/grpc.js';
-import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
+import { errorOrThrow } from '../../base/errors.ts';
+import { MAX_GRPC_MEMORY_WAIT_MS, type SharedBytes } from '../../ports/grpc.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.ts';
 
 const RESULT_START = Buffer.from('{"result":');
 const RESULT_END = Buffer.from('}\n');

@@ -7,7 +7,7 @@
 
 import { constants, getPackedSettings } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { GrpcLimits } from './limits.js';
+import type { GrpcLimits } from './limits.ts';
 
 /** A frame begins with its length (3 bytes), type, flags and stream id (4 bytes). */
 const FRAME_HEADER_BYTES = 9;

@@ -1,9 +1,9 @@
-import { CairnError } from '../../base/errors.js';
-import type { Http } from '../../ports/http.js';
-import type { HttpOptions } from './http-options.js';
-import { NodeHttp } from './node-http.js';
-import { UwsHttp } from './uws-http.js';
-import { findUws, glibcVersion, MAKERS_PACKAGE, type UwsLibrary, type UwsSearch } from './uws-library.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Http } from '../../ports/http.ts';
+import type { HttpOptions } from './http-options.ts';
+import { NodeHttp } from './node-http.ts';
+import { UwsHttp } from './uws-http.ts';
+import { findUws, glibcVersion, MAKERS_PACKAGE, type UwsLibrary, type UwsSearch } from './uws-library.ts';
 
 /** The server of the data port. */
 export interface ChosenServer {

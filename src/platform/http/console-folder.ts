@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { ConsoleFile } from '../../ports/http.js';
+import type { ConsoleFile } from '../../ports/http.ts';
 
 /** Where `scripts/console.mjs` puts the built console. */
 const FOLDER = fileURLToPath(new URL('../../../console/', import.meta.url));

@@ -1,5 +1,5 @@
-import type { CertificateFiles, Credentials } from '../network/certificates.js';
-import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
+import type { CertificateFiles, Credentials } from '../network/certificates.ts';
+import type { DescriptorReserve } from '../disk/descriptor-reserve.ts';
 
 /** What both servers are made with. */
 export interface HttpOptions {

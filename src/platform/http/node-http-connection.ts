@@ -7,16 +7,16 @@
  *   looks the same until it answers a write with a reset. So a half-closed connection is probed with writes.
  */
 import type { Socket } from 'node:net';
-import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
-import type { InputScheduler } from '../network/input-scheduler.js';
-import { sendQueueBytes } from '../network/send-queues.js';
-import { STATUS_CODES } from './node-http-library.js';
-import { NodeRequest } from './node-request.js';
-import { NodeResponse, type ResponseConnection } from './node-response.js';
-import { MalformedRequest, type RequestHead } from './request-head.js';
-import { RequestParser } from './request-parser.js';
-import type { HttpRouter } from './router.js';
-import { SocketOutput } from './socket-output.js';
+import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.ts';
+import type { InputScheduler } from '../network/input-scheduler.ts';
+import { sendQueueBytes } from '../network/send-queues.ts';
+import { STATUS_CODES } from './node-http-library.ts';
+import { NodeRequest } from './node-request.ts';
+import { NodeResponse, type ResponseConnection } from './node-response.ts';
+import { MalformedRequest, type RequestHead } from './request-head.ts';
+import { RequestParser } from './request-parser.ts';
+import type { HttpRouter } from './router.ts';
+import { SocketOutput } from './socket-output.ts';
 
 /** After so many pipelined requests, other connections and Raft get their turn. */
 const MAX_REQUESTS_AT_ONCE = 128;

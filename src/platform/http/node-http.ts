@@ -1,13 +1,13 @@
 import net from 'node:net';
-import type { Http, HttpListener, HttpRoute } from '../../ports/http.js';
-import type { ConnectionGate } from '../disk/descriptor-reserve.js';
-import { clientInput, type InputScheduler } from '../network/input-scheduler.js';
-import { probeHandles, withReader } from '../network/plain-sockets.js';
-import { secureServer } from '../network/secure-sockets.js';
-import type { HttpOptions } from './http-options.js';
-import { NodeHttpConnection } from './node-http-connection.js';
-import { portTaken } from './port-taken.js';
-import { HttpRouter } from './router.js';
+import type { Http, HttpListener, HttpRoute } from '../../ports/http.ts';
+import type { ConnectionGate } from '../disk/descriptor-reserve.ts';
+import { clientInput, type InputScheduler } from '../network/input-scheduler.ts';
+import { probeHandles, withReader } from '../network/plain-sockets.ts';
+import { secureServer } from '../network/secure-sockets.ts';
+import type { HttpOptions } from './http-options.ts';
+import { NodeHttpConnection } from './node-http-connection.ts';
+import { portTaken } from './port-taken.ts';
+import { HttpRouter } from './router.ts';
 
 const SWEEP_MS = 1000;
 const BACKLOG = 1024;

@@ -1,5 +1,5 @@
-import type { HttpRequest } from '../../ports/http.js';
-import { isName, type RequestHead } from './request-head.js';
+import type { HttpRequest } from '../../ports/http.ts';
+import { isName, type RequestHead } from './request-head.ts';
 
 const NAMES = new WeakMap<ArrayBuffer, string>();
 

@@ -1,10 +1,10 @@
 import { isIPv4, isIPv6 } from 'node:net';
-import { NO_BYTES } from '../../base/bytes.js';
-import type { BodyHandler, HttpResponse } from '../../ports/http.js';
-import { continueOutput } from '../network/output-budget.js';
-import type { RequestHead } from './request-head.js';
-import { endOfHead, headLines } from './response-head.js';
-import { MAX_PIECE_BYTES, type SocketOutput } from './socket-output.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import type { BodyHandler, HttpResponse } from '../../ports/http.ts';
+import { continueOutput } from '../network/output-budget.ts';
+import type { RequestHead } from './request-head.ts';
+import { endOfHead, headLines } from './response-head.ts';
+import { MAX_PIECE_BYTES, type SocketOutput } from './socket-output.ts';
 
 const VERSION = Buffer.from('HTTP/1.1 ');
 const LENGTH_HEADER = Buffer.from('\r\nContent-Length: ');

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 
 /** uWebSockets.js does not say why it can't listen, so both servers name the two likely causes. */
 export function portTaken(host: string, port: number, cause?: unknown): CairnError {

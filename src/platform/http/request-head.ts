@@ -1,8 +1,8 @@
 // The grammar of a request's head (RFC 9112, sections 3 to 6). A proxy and a node must agree on where a request ends,
 // so this file accepts no more than `node:http` of Node.js 26. Each character of a text stands for one byte.
 
-import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../ports/http.js';
-import { METHODS } from './node-http-library.js';
+import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../ports/http.ts';
+import { METHODS } from './node-http-library.ts';
 
 /** A request that no handler may serve. The response to it closes the connection. */
 export class MalformedRequest extends Error {

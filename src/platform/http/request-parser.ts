@@ -5,8 +5,8 @@
 // copied. The search for the end of a line continues where it has stopped, so a head that arrives byte by byte takes
 // linear time.
 
-import { NO_BYTES } from '../../base/bytes.js';
-import { MAX_HEAD_BYTES } from '../../ports/http.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { MAX_HEAD_BYTES } from '../../ports/http.ts';
 import {
   headTooLarge,
   MalformedRequest,
@@ -15,7 +15,7 @@ import {
   parseTrailers,
   TOKEN,
   type RequestHead,
-} from './request-head.js';
+} from './request-head.ts';
 
 const TAB = 0x09;
 const LF = 0x0a;

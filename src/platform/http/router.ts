@@ -1,4 +1,4 @@
-import type { HttpRoute, RouteHandler } from '../../ports/http.js';
+import type { HttpRoute, RouteHandler } from '../../ports/http.ts';
 
 export interface FoundRoute {
   readonly handler: RouteHandler;

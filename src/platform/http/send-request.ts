@@ -10,7 +10,7 @@
  */
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { PassThrough, type Readable, type Transform } from 'node:stream';
-import { proxyVariablesFor } from './proxy-variables.js';
+import { proxyVariablesFor } from './proxy-variables.ts';
 
 export interface OutgoingRequest {
   readonly method?: string;

@@ -3,7 +3,7 @@
 // Only bytes that the system does not take at once are copied into the socket's queue.
 
 import type { Socket } from 'node:net';
-import { descriptorOf, NO_DESCRIPTOR, writeAtOnce } from '../network/plain-sockets.js';
+import { descriptorOf, NO_DESCRIPTOR, writeAtOnce } from '../network/plain-sockets.ts';
 
 /** Node.js queues without a limit, so a response writes only this much before it waits for the socket. */
 export const MAX_PIECE_BYTES = 64 << 10;

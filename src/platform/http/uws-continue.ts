@@ -3,7 +3,7 @@
 // an interim response, and writes only one status line. So the interim response takes that line, and the final status
 // line is written as the beginning of a header.
 
-import type { HttpResponse, RouteHandler } from '../../ports/http.js';
+import type { HttpResponse, RouteHandler } from '../../ports/http.ts';
 
 /** Every write looks this header up, which is faster with bytes than with a string. */
 const EXPECT = new TextEncoder().encode('expect').buffer;

@@ -1,8 +1,8 @@
-import { HTTP_TIMEOUT_MS, type Http, type HttpListener, type HttpRoute } from '../../ports/http.js';
-import type { HttpOptions } from './http-options.js';
-import { portTaken } from './port-taken.js';
-import { withContinue } from './uws-continue.js';
-import type { App, ListenSocket, UwsModule } from './uws-library.js';
+import { HTTP_TIMEOUT_MS, type Http, type HttpListener, type HttpRoute } from '../../ports/http.ts';
+import type { HttpOptions } from './http-options.ts';
+import { portTaken } from './port-taken.ts';
+import { withContinue } from './uws-continue.ts';
+import type { App, ListenSocket, UwsModule } from './uws-library.ts';
 
 /** HTTP over uWebSockets.js. The handlers get the library's own objects. */
 export class UwsHttp implements Http {

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { MAX_HEAD_BYTES, type RouteHandler } from '../../ports/http.js';
+import { MAX_HEAD_BYTES, type RouteHandler } from '../../ports/http.ts';
 
 declare const listenSocketBrand: unique symbol;
 export interface ListenSocket {

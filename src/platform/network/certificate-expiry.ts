@@ -2,8 +2,8 @@
 // certificates that it has signed. A node therefore tracks every certificate in its files, not only its own.
 
 import { X509Certificate } from 'node:crypto';
-import type { Logger } from '../../base/logger.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import type { Logger } from '../../base/logger.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
 
 const PEM_CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g;
 const CHECK_INTERVAL_MS = 60_000;

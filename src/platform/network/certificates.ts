@@ -2,10 +2,10 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { createSecureContext, TLSSocket, type DetailedPeerCertificate } from 'node:tls';
-import { CairnError } from '../../base/errors.js';
-import { ANY_NODE, type Certified } from '../../ports/network.js';
-import { decodeAsciiFormat, readUserBytes } from '../disk/user-text.js';
-import { authorityExpiries, certificatesIn, certificateExpiry, type Expiry } from './certificate-expiry.js';
+import { CairnError } from '../../base/errors.ts';
+import { ANY_NODE, type Certified } from '../../ports/network.ts';
+import { decodeAsciiFormat, readUserBytes } from '../disk/user-text.ts';
+import { authorityExpiries, certificatesIn, certificateExpiry, type Expiry } from './certificate-expiry.ts';
 
 export interface CertificateFiles {
   readonly certFile: string;

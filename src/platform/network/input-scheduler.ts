@@ -7,7 +7,7 @@
 // brings a new connection, all requests are held for several turns. These turns are short, and empty the queue of
 // connections.
 
-import { LinkedList } from '../../base/linked-list.js';
+import { LinkedList } from '../../base/linked-list.ts';
 
 export const MIN_BUDGET_MS = 10;
 const MAX_BUDGET_MS = 100;

@@ -3,13 +3,13 @@
 
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { CairnError } from '../../base/errors.js';
-import { plainTokenProblem } from '../../base/plain-token.js';
-import { NetworkError, type Connection, type Network } from '../../ports/network.js';
-import { NodeNetwork } from './node-network.js';
-import { loadTokenFile } from '../secrets/token-file.js';
-import { decodeAsciiFormat } from '../disk/user-text.js';
-import { authorityExpiries, certificatesIn, type Expiry, type ExpirySource } from './certificate-expiry.js';
+import { CairnError } from '../../base/errors.ts';
+import { plainTokenProblem } from '../../base/plain-token.ts';
+import { NetworkError, type Connection, type Network } from '../../ports/network.ts';
+import { NodeNetwork } from './node-network.ts';
+import { loadTokenFile } from '../secrets/token-file.ts';
+import { decodeAsciiFormat } from '../disk/user-text.ts';
+import { authorityExpiries, certificatesIn, type Expiry, type ExpirySource } from './certificate-expiry.ts';
 
 export interface SourceAccess {
   readonly network: Network;

@@ -3,17 +3,17 @@
 // all writes of a connection in one callback are copied into a pooled buffer, and leave together.
 
 import net from 'node:net';
-import { certified } from './certificates.js';
-import type { DescriptorReserve, PortUsers } from '../disk/descriptor-reserve.js';
-import { clientInput } from './input-scheduler.js';
-import { continueOutput } from './output-budget.js';
-import { SocketReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
-import { tlsReasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
-import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
-import { errorMessage } from '../../base/error-message.js';
-import { Fifo } from '../../base/fifo.js';
-import { PooledBuffer } from '../../base/pooled-buffer.js';
-import { clearTimeout, nextTick, setImmediate, setTimeout } from '../real-timers.js';
+import { certified } from './certificates.ts';
+import type { DescriptorReserve, PortUsers } from '../disk/descriptor-reserve.ts';
+import { clientInput } from './input-scheduler.ts';
+import { continueOutput } from './output-budget.ts';
+import { SocketReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.ts';
+import { tlsReasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.ts';
+import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.ts';
+import { errorMessage } from '../../base/error-message.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { PooledBuffer } from '../../base/pooled-buffer.ts';
+import { clearTimeout, nextTick, setImmediate, setTimeout } from '../real-timers.ts';
 
 export interface NodeNetworkOptions {
   /** How long `connect` waits for the other end. Default: 5,000. */

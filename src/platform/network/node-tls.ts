@@ -1,12 +1,12 @@
-import { CairnError } from '../../base/errors.js';
-import type { LogFields, Logger } from '../../base/logger.js';
-import type { Clock } from '../../ports/clock.js';
-import { certifiesNode } from '../../ports/network.js';
-import type { NodeGrpcOptions } from '../grpc/node-grpc.js';
-import { Certificates } from './certificates.js';
-import type { NodeNetworkOptions } from './node-network.js';
-import type { NetworkTls } from './secure-sockets.js';
-import type { Expiry } from './certificate-expiry.js';
+import { CairnError } from '../../base/errors.ts';
+import type { LogFields, Logger } from '../../base/logger.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { certifiesNode } from '../../ports/network.ts';
+import type { NodeGrpcOptions } from '../grpc/node-grpc.ts';
+import { Certificates } from './certificates.ts';
+import type { NodeNetworkOptions } from './node-network.ts';
+import type { NetworkTls } from './secure-sockets.ts';
+import type { Expiry } from './certificate-expiry.ts';
 
 /** The members of `Config` that concern TLS. */
 export interface NodeTlsOptions {

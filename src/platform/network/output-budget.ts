@@ -3,7 +3,7 @@
 // of a turn, all responses share a time budget that equals the budget of the input (rule busy-nodes-starve-nobody).
 
 import { setImmediate } from 'node:timers';
-import { MIN_BUDGET_MS } from './input-scheduler.js';
+import { MIN_BUDGET_MS } from './input-scheduler.ts';
 
 /** Null until a response continues in this turn. */
 let spentMs: number | null = null;

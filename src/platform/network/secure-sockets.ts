@@ -1,6 +1,6 @@
 import { isIP, type Server, type Socket } from 'node:net';
 import tls from 'node:tls';
-import type { Credentials } from './certificates.js';
+import type { Credentials } from './certificates.ts';
 
 const HANDSHAKE_MS = 10_000;
 /**

@@ -8,7 +8,7 @@
 
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
-import { readThreadCode } from '../threads/thread-code.js';
+import { readThreadCode } from '../threads/thread-code.ts';
 
 const createThread = readThreadCode('send-queues');
 /** The thread ends when nobody has asked for this long. */

@@ -2,8 +2,8 @@
 // that exceeds the limit. So the node adds up the memory of these processes, and kills its largest plugin shortly before
 // the sum reaches the limit. No process has a fixed share: a plugin may use whatever memory the others leave.
 
-import type { Clock, Timer } from '../../ports/clock.js';
-import { readSystemFile } from '../process/machine-limits.js';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { readSystemFile } from '../process/machine-limits.ts';
 
 const MEBIBYTE = 1 << 20;
 /** The kernel's memory counts against the limit too, and a plugin goes on growing between two checks. */

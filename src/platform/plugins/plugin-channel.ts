@@ -10,9 +10,9 @@
 import { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { Duplex } from 'node:stream';
-import { Fifo } from '../../base/fifo.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import type { CallMessage, FromPlugin, ToPlugin } from '../../base/plugin-messages.js';
+import { Fifo } from '../../base/fifo.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import type { CallMessage, FromPlugin, ToPlugin } from '../../base/plugin-messages.ts';
 
 type Message = ToPlugin | FromPlugin;
 

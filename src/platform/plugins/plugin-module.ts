@@ -5,9 +5,9 @@ import { readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { CairnError } from '../../base/errors.js';
-import type { PluginDefinition } from '../../ports/plugins.js';
-import { howToInstall, isInstalled } from '../process/optional-package.js';
+import { CairnError } from '../../base/errors.ts';
+import type { PluginDefinition } from '../../ports/plugins.ts';
+import { howToInstall, isInstalled } from '../process/optional-package.ts';
 
 const MODELS = new URL('../../plugins/models/index.js', import.meta.url);
 const MODELS_RUNTIME = 'onnxruntime-web';

@@ -1,6 +1,6 @@
 import { StringDecoder } from 'node:string_decoder';
-import type { Logger } from '../../base/logger.js';
-import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../base/logger.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 export const MAX_OUTPUT_LINES_PER_SECOND = 200;
 export const MAX_OUTPUT_LINE_LENGTH = 4096;

@@ -1,4 +1,4 @@
-import { readSystemFile } from './machine-limits.js';
+import { readSystemFile } from './machine-limits.ts';
 
 /** Names the library that replaces the system's `malloc` in a process. Null if there is none, or outside Linux. */
 export function loadedAllocator(pid: number | 'self' = 'self'): string | null {

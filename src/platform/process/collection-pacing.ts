@@ -10,7 +10,7 @@
 
 import { constants, PerformanceObserver, type PerformanceEntry } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
+import { garbageCollector, type CollectGarbage } from './garbage-collector.ts';
 
 /** V8 itself starts a full collection after 64 MiB of new buffers. */
 const MAX_HEADROOM_BYTES = 64 << 20;

@@ -3,7 +3,7 @@
 // collects by itself, once after each burst.
 
 import { getHeapStatistics } from 'node:v8';
-import { garbageCollector } from './garbage-collector.js';
+import { garbageCollector } from './garbage-collector.ts';
 
 const INTERVAL_MS = 3000;
 /** The process is idle below this share of a core. */

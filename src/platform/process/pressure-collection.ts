@@ -10,8 +10,8 @@
 
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
-import type { MemoryBudget } from '../../ports/memory-budget.js';
-import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
+import type { MemoryBudget } from '../../ports/memory-budget.ts';
+import { garbageCollector, type CollectGarbage } from './garbage-collector.ts';
 
 /** A larger limit has room for the garbage, and a larger heap makes the pause longer. */
 const MAX_LIMIT_BYTES = 1 << 30;

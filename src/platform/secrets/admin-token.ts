@@ -1,10 +1,10 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
-import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { errorCodeOf } from '../disk/error-code.js';
-import { syncIfPossible } from '../disk/user-files.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { errorCodeOf } from '../disk/error-code.ts';
+import { syncIfPossible } from '../disk/user-files.ts';
 
 const FILE = 'admin-token';
 const RESET_LIFETIME_MS = 3_600_000;

@@ -1,6 +1,6 @@
-import { requireNative } from '../../base/native-module.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Passwords } from '../../ports/passwords.js';
+import { requireNative } from '../../base/native-module.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Passwords } from '../../ports/passwords.ts';
 
 /** Hashes with argon2id, with the settings that OWASP recommends: 19 MiB and two passes. */
 export class Argon2Passwords implements Passwords {

@@ -1,12 +1,12 @@
 import { createReadStream } from 'node:fs';
-import { keysOfSet, type VerifyingKey } from '../../encoding/codec/jwks.js';
-import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { decodeAsciiFormat } from '../disk/user-text.js';
-import { errorMessage } from '../../base/error-message.js';
-import { hostName, isLoopback } from '../../base/host-name.js';
-import { sendRequest } from '../http/send-request.js';
+import { keysOfSet, type VerifyingKey } from '../../encoding/codec/jwks.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { decodeAsciiFormat } from '../disk/user-text.ts';
+import { errorMessage } from '../../base/error-message.ts';
+import { hostName, isLoopback } from '../../base/host-name.ts';
+import { sendRequest } from '../http/send-request.ts';
 
 const POLL_INTERVAL_MS = 60_000;
 /** Anybody can send tokens with unknown keys. They make a node ask the issuer at most so often. */

@@ -4,9 +4,9 @@
  * error, without the words that could be a key.
  */
 import { spawn } from 'node:child_process';
-import { CairnError } from '../../base/errors.js';
-import { newMark, ProcessTree } from '../child-processes/process-tree.js';
-import { endSignals, endUnlessHandled } from '../process/signals.js';
+import { CairnError } from '../../base/errors.ts';
+import { newMark, ProcessTree } from '../child-processes/process-tree.ts';
+import { endSignals, endUnlessHandled } from '../process/signals.ts';
 
 export interface KeyCommandLimits {
   readonly timeoutMs: number;

@@ -1,5 +1,5 @@
-import { CairnError } from '../../base/errors.js';
-import { readTextFile } from '../disk/user-text.js';
+import { CairnError } from '../../base/errors.ts';
+import { readTextFile } from '../disk/user-text.ts';
 
 /** Returns the file's only line. Throws CairnError 'configuration', which names `option` but never the password. */
 export function readPasswordFile(file: string, option: string): string {

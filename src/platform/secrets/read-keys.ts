@@ -4,11 +4,11 @@
  */
 import { createReadStream, fstatSync, readdirSync, realpathSync, statSync, type BigIntStats } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { CairnError } from '../../base/errors.js';
-import { parseKeys, type KeyList } from '../../encoding/codec/encryption-keys.js';
-import { runKeyCommand } from './key-command.js';
-import { syncIfPossible } from '../disk/user-files.js';
-import { decodeAsciiFormat, NotTextError } from '../disk/user-text.js';
+import { CairnError } from '../../base/errors.ts';
+import { parseKeys, type KeyList } from '../../encoding/codec/encryption-keys.ts';
+import { runKeyCommand } from './key-command.ts';
+import { syncIfPossible } from '../disk/user-files.ts';
+import { decodeAsciiFormat, NotTextError } from '../disk/user-text.ts';
 
 export const MAX_KEY_TEXT_BYTES = 64 * 1024;
 export const KEY_COMMAND_TIMEOUT_MS = 30_000;

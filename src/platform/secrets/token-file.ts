@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { decodeUserText, readTextFile } from '../disk/user-text.js';
+import { decodeUserText, readTextFile } from '../disk/user-text.ts';
 
 const MAX_TOKEN_BYTES = 16 << 10;
 

@@ -1,5 +1,5 @@
-import { CairnError } from '../../base/errors.js';
-import { parseAllowed, parseSinkAddress, shownAddress, type SinkAddress } from '../../base/sink-address.js';
+import { CairnError } from '../../base/errors.ts';
+import { parseAllowed, parseSinkAddress, shownAddress, type SinkAddress } from '../../base/sink-address.ts';
 
 export interface AllowedAddress {
   readonly address: SinkAddress;

@@ -1,9 +1,9 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { folderText } from '../../base/sink-address.js';
-import { CHANGES_FOLDER } from '../../ports/backup-target.js';
-import { FOLDER_MODE, syncFolder, unlessMissing } from '../backup/folder-target.js';
-import { notAllowed, type AllowedAddress } from './allow-list.js';
+import { folderText } from '../../base/sink-address.ts';
+import { CHANGES_FOLDER } from '../../ports/backup-target.ts';
+import { FOLDER_MODE, syncFolder, unlessMissing } from '../backup/folder-target.ts';
+import { notAllowed, type AllowedAddress } from './allow-list.ts';
 
 /**
  * A folder whose path is below an entry of `--feed-allow`. A symbolic link may still lead

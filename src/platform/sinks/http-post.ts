@@ -1,8 +1,8 @@
 import http from 'node:http';
 import type { Socket } from 'node:net';
-import type { Clock } from '../../ports/clock.js';
-import { SINK_TIMEOUT_MS } from '../../ports/sink.js';
-import { networkReason } from './network-reason.js';
+import type { Clock } from '../../ports/clock.ts';
+import { SINK_TIMEOUT_MS } from '../../ports/sink.ts';
+import { networkReason } from './network-reason.ts';
 
 export interface Outcome {
   readonly response: http.IncomingMessage | null;

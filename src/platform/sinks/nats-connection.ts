@@ -7,9 +7,9 @@ import { createRequire } from 'node:module';
 import net from 'node:net';
 import path from 'node:path';
 import type { ConnectionOptions, ProtocolHandler, Parser as NatsParser, Transport } from '@nats-io/transport-node';
-import { credentialsOf, hostOf, parseSinkAddress } from '../../base/sink-address.js';
-import { LARGE_BATCH_REMEDY, SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.js';
-import { networkReason } from './network-reason.js';
+import { credentialsOf, hostOf, parseSinkAddress } from '../../base/sink-address.ts';
+import { LARGE_BATCH_REMEDY, SINK_TIMEOUT_MS, type NatsSpec } from '../../ports/sink.ts';
+import { networkReason } from './network-reason.ts';
 
 /** The members of the library's transport that this file uses. */
 interface NodeTransport extends Transport {

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { shownAddress } from '../../base/sink-address.js';
-import type { Clock } from '../../ports/clock.js';
-import { SINK_TIMEOUT_MS, SinkError, type MessageSink, type NatsSpec } from '../../ports/sink.js';
-import { digest } from './digest.js';
-import type { NatsConnection } from './nats-connection.js';
+import { shownAddress } from '../../base/sink-address.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { SINK_TIMEOUT_MS, SinkError, type MessageSink, type NatsSpec } from '../../ports/sink.ts';
+import { digest } from './digest.ts';
+import type { NatsConnection } from './nats-connection.ts';
 
-type Library = typeof import('./nats-connection.js');
+type Library = typeof import('./nats-connection.ts');
 
 /**
  * Publishes each batch as one message of JetStream. Any failure ends the connection, so the next
@@ -70,7 +70,7 @@ export class NatsSink implements MessageSink {
   /** An update may have replaced the files of a running node. A failed import must not crash the node. */
   async #load(): Promise<Library> {
     try {
-      return (library = await import('./nats-connection.js'));
+      return (library = await import('./nats-connection.ts'));
     } catch (error) {
       const { code, name } = error as NodeJS.ErrnoException;
       const advice = 'restart this node if Cairn was updated, or else install it again';

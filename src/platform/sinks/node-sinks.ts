@@ -1,7 +1,7 @@
 // The files of feeds are written by the backup's targets. This file adds what a sink needs beyond
 // a target: the allow list at each call, errors without the store's text, and an end at `close`.
-import { errorOrThrow, CairnError } from '../../base/errors.js';
-import type { Clock } from '../../ports/clock.js';
+import { errorOrThrow, CairnError } from '../../base/errors.ts';
+import type { Clock } from '../../ports/clock.ts';
 import {
   SinkError,
   type FileSink,
@@ -12,19 +12,19 @@ import {
   type SinkSpec,
   type WebhookSpec,
   SINK_TIMEOUT_MS,
-} from '../../ports/sink.js';
-import { type Environment, AwsProfile } from '../backup/aws-profile.js';
-import { GzipCompressor } from '../backup/compressor.js';
-import { AllowList, notAllowed, type AllowedAddress } from './allow-list.js';
-import { NatsSink } from './nats-sink.js';
-import { WebhookSink } from './webhook-sink.js';
-import { FolderCalls, folderError } from '../backup/folder-calls.js';
-import { FolderTarget } from '../backup/folder-target.js';
-import { bucketUrl, locate } from '../backup/s3-address.js';
-import { AwsCredentials } from '../backup/s3-credentials.js';
-import { S3Target, type S3TargetOptions } from '../backup/s3-target.js';
-import { NodeRandom } from '../node-random.js';
-import { AllowedFolder } from './allowed-folder.js';
+} from '../../ports/sink.ts';
+import { type Environment, AwsProfile } from '../backup/aws-profile.ts';
+import { GzipCompressor } from '../backup/compressor.ts';
+import { AllowList, notAllowed, type AllowedAddress } from './allow-list.ts';
+import { NatsSink } from './nats-sink.ts';
+import { WebhookSink } from './webhook-sink.ts';
+import { FolderCalls, folderError } from '../backup/folder-calls.ts';
+import { FolderTarget } from '../backup/folder-target.ts';
+import { bucketUrl, locate } from '../backup/s3-address.ts';
+import { AwsCredentials } from '../backup/s3-credentials.ts';
+import { S3Target, type S3TargetOptions } from '../backup/s3-target.ts';
+import { NodeRandom } from '../node-random.ts';
+import { AllowedFolder } from './allowed-folder.ts';
 
 export interface NodeSinksOptions {
   /** The entries of `--feed-allow`. */

@@ -1,7 +1,7 @@
 import { createCipheriv, createHash, createHmac, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
-import type { Clock } from '../../ports/clock.js';
-import type { WebhookSpec } from '../../ports/sink.js';
-import { digest } from './digest.js';
+import type { Clock } from '../../ports/clock.ts';
+import type { WebhookSpec } from '../../ports/sink.ts';
+import { digest } from './digest.ts';
 
 /** From this size on, GMAC saves more than it takes to set it up. */
 const GMAC_BYTES = 4096;

@@ -1,16 +1,16 @@
 import http from 'node:http';
 import https from 'node:https';
-import { credentialsOf, hostOf, shownAddress } from '../../base/sink-address.js';
-import type { Clock } from '../../ports/clock.js';
+import { credentialsOf, hostOf, shownAddress } from '../../base/sink-address.ts';
+import type { Clock } from '../../ports/clock.ts';
 import {
   LARGE_BATCH_REMEDY,
   SINK_TIMEOUT_MS,
   SinkError,
   type MessageSink,
   type WebhookSpec,
-} from '../../ports/sink.js';
-import { isSuccess, post, type Outcome } from './http-post.js';
-import { WebhookSigner } from './webhook-signer.js';
+} from '../../ports/sink.ts';
+import { isSuccess, post, type Outcome } from './http-post.ts';
+import { WebhookSigner } from './webhook-signer.ts';
 
 const UNAUTHORIZED = [401, 403];
 const GONE = 410;

@@ -1,9 +1,9 @@
 import type { Worker } from 'node:worker_threads';
-import { assert } from '../../base/assert.js';
-import { WORD_REQUESTS, WORD_READER_STOP } from '../../storage/engine/block-reader/shared-slots.js';
-import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader-thread.js';
-import { descriptorLimit } from '../disk/descriptor-reserve.js';
-import { ThreadStarter } from './thread-starter.js';
+import { assert } from '../../base/assert.ts';
+import { WORD_REQUESTS, WORD_READER_STOP } from '../../storage/engine/block-reader/shared-slots.ts';
+import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader-thread.ts';
+import { descriptorLimit } from '../disk/descriptor-reserve.ts';
+import { ThreadStarter } from './thread-starter.ts';
 
 export const BLOCK_READER_THREADS: ThreadStarter = new ThreadStarter('block-reader');
 /** Under a low limit, the thread's open files would otherwise cause a shortage of descriptors that never ends. */

@@ -1,5 +1,5 @@
-import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.js';
-import { DiskError } from '../../ports/disk.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.ts';
+import { DiskError } from '../../ports/disk.ts';
 
 /**
  * The result of a job as it crosses threads. A structured clone keeps only an error's message and

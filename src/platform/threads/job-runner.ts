@@ -1,4 +1,4 @@
-import type { JobAnswer } from './job-errors.js';
+import type { JobAnswer } from './job-errors.ts';
 
 export type JobRunner = (task: { readonly name: string; readonly input: unknown }) => JobAnswer | Promise<JobAnswer>;
 

@@ -1,9 +1,9 @@
 import type { Worker } from 'node:worker_threads';
-import { assert } from '../../base/assert.js';
-import { WORD_CALLS, WORD_STOP } from '../../storage/log/shared-area.js';
-import { DiskError } from '../../ports/disk.js';
-import type { LogThreadMessage, LogWriter, LogWriterJob } from '../../ports/log-writer.js';
-import { ThreadStarter } from './thread-starter.js';
+import { assert } from '../../base/assert.ts';
+import { WORD_CALLS, WORD_STOP } from '../../storage/log/shared-area.ts';
+import { DiskError } from '../../ports/disk.ts';
+import type { LogThreadMessage, LogWriter, LogWriterJob } from '../../ports/log-writer.ts';
+import { ThreadStarter } from './thread-starter.ts';
 
 export const LOG_THREADS: ThreadStarter = new ThreadStarter('log-thread');
 

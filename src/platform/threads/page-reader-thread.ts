@@ -1,6 +1,6 @@
-import type { MessageThread, ThreadListener } from '../../ports/message-thread.js';
-import type { Page, PageMessage } from '../../storage/engine/pages/page-protocol.js';
-import { readThreadCode } from './thread-code.js';
+import type { MessageThread, ThreadListener } from '../../ports/message-thread.ts';
+import type { Page, PageMessage } from '../../storage/engine/pages/page-protocol.ts';
+import { readThreadCode } from './thread-code.ts';
 
 const createThread = readThreadCode('page-reader');
 

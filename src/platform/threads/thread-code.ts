@@ -5,7 +5,7 @@ import { accessSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 import { Worker } from 'node:worker_threads';
-import { SMALL_HEAP } from './worker-heap.js';
+import { SMALL_HEAP } from './worker-heap.ts';
 
 /** Throws if the process is at its limit of threads. Other failures come as the `error` event of the thread. */
 export type ThreadFactory = (workerData?: unknown) => Worker;

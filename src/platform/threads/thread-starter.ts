@@ -1,5 +1,5 @@
 import type { Worker } from 'node:worker_threads';
-import { readThreadCode, type ThreadFactory } from './thread-code.js';
+import { readThreadCode, type ThreadFactory } from './thread-code.ts';
 
 /**
  * Starts threads that get their job as their first message. On a busy machine a thread loads for hundreds of

@@ -2,15 +2,15 @@
 // deadline, when its client disconnects, or when the process exits. No call is ever sent again
 // (rule plugins-cost-only-their-calls).
 
-import type { CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import type { AnswerMessage } from '../../base/plugin-messages.js';
-import { AdmissionQueue, WAIT_SHARE, type Caller } from '../../ports/admission-queue.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports/plugins.js';
-import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
-import { statusOfProblem } from '../../server/api/operations/plugins.js';
+import type { CallDone, PluginCall } from '../../server/api/operations/data-calls.ts';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { AnswerMessage } from '../../base/plugin-messages.ts';
+import { AdmissionQueue, WAIT_SHARE, type Caller } from '../../ports/admission-queue.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports/plugins.ts';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.ts';
+import { statusOfProblem } from '../../server/api/operations/plugins.ts';
 
 /** Further calls wait. */
 export const MAX_PLUGIN_CALLS = 256;

@@ -1,10 +1,10 @@
-import type { PluginCalls } from '../../server/api/operations/data-calls.js';
-import type { PluginJson } from '../../base/plugin-json.js';
-import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
-import type { QueueStats } from '../../ports/admission-queue.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { CALL_OUTCOMES, type PluginDefinition, type PluginStatus } from '../../ports/plugins.js';
-import { Supervisor, type SupervisorOptions } from './supervisor.js';
+import type { PluginCalls } from '../../server/api/operations/data-calls.ts';
+import type { PluginJson } from '../../base/plugin-json.ts';
+import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.ts';
+import type { QueueStats } from '../../ports/admission-queue.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { CALL_OUTCOMES, type PluginDefinition, type PluginStatus } from '../../ports/plugins.ts';
+import { Supervisor, type SupervisorOptions } from './supervisor.ts';
 
 const READY_POLL_MS = 20;
 

@@ -3,17 +3,17 @@
 // pauses that grow while it keeps failing. Only a mistake in its options ends a plugin permanently, because the node
 // reads the options once.
 
-import type { ServedPlugin, CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
-import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
-import type { FromPlugin } from '../../base/plugin-messages.js';
-import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
-import type { QueueStats } from '../../ports/admission-queue.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } from '../../ports/plugins.js';
-import type { QueuePool } from '../../ports/queue-pool.js';
-import { CallsUnderWay } from './calls-under-way.js';
+import type { ServedPlugin, CallDone, PluginCall } from '../../server/api/operations/data-calls.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.ts';
+import type { FromPlugin } from '../../base/plugin-messages.ts';
+import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.ts';
+import type { QueueStats } from '../../ports/admission-queue.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } from '../../ports/plugins.ts';
+import type { QueuePool } from '../../ports/queue-pool.ts';
+import { CallsUnderWay } from './calls-under-way.ts';
 
 const PING_MS = 1000;
 /** The supervisor counts pings instead of time, so that a pause of the node itself does not kill its plugins. */

@@ -1,6 +1,6 @@
-import { parseWithBigints } from '../../base/bigint-json.js';
-import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.js';
-import { foundText, isObject, Refusal, badRequest } from './refusal.js';
+import { parseWithBigints } from '../../base/bigint-json.ts';
+import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.ts';
+import { foundText, isObject, Refusal, badRequest } from './refusal.ts';
 
 /** The limit that a body with the content type of JSON has at the default `memory-mb`. */
 const MAX_CONTAINERS = 256 * MAX_CONTAINERS_PER_HEAP_MB;

@@ -1,12 +1,12 @@
 // The plugin `models`: ONNX models that are stored as keys and run beside their data.
 
-import type { Plugin } from '../runtime/types.js';
-import { addInferenceRoutes } from './inference-routes.js';
-import { Models } from './models.js';
-import { checkedOptions } from './options.js';
-import { addModelRoutes } from './routes.js';
-import { Runtime } from './runtime/runtime.js';
-import { Scorer, triggerNameOf } from './score/scorer.js';
+import type { Plugin } from '../runtime/types.ts';
+import { addInferenceRoutes } from './inference-routes.ts';
+import { Models } from './models.ts';
+import { checkedOptions } from './options.ts';
+import { addModelRoutes } from './routes.ts';
+import { Runtime } from './runtime/runtime.ts';
+import { Scorer, triggerNameOf } from './score/scorer.ts';
 
 export default async function setUpModels(plugin: Plugin): Promise<void> {
   const { timeoutMs, score } = checkedOptions(plugin.options);

@@ -2,9 +2,9 @@
 // protocol is `invalid_request`, and data that does not fit its own shape or datatype is
 // `invalid_input`. Whether the tensors fit the model is checked when it runs.
 
-import { parseJsonBytes } from './body.js';
-import { foundText, invalidInput, isObject, Refusal } from './refusal.js';
-import { DATATYPES, isDatatype, shapeText, tensorOf, type Tensor, type Tensors } from './tensor.js';
+import { parseJsonBytes } from './body.ts';
+import { foundText, invalidInput, isObject, Refusal } from './refusal.ts';
+import { DATATYPES, isDatatype, shapeText, tensorOf, type Tensor, type Tensors } from './tensor.ts';
 
 /** This bounds the depth to which nested data is read. NumPy has the same limit. */
 export const MAX_DIMENSIONS = 32;

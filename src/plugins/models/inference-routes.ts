@@ -2,11 +2,11 @@
 // take the address of the plugin as that of a server. The protocol writes versions as strings.
 
 import { createRequire } from 'node:module';
-import type { Plugin, RouteRequest } from '../runtime/types.js';
-import { readInferenceRequest } from './inference-request.js';
-import type { Models } from './models.js';
-import { addRoute } from './refusal.js';
-import { elementsOf, type TensorSpec } from './tensor.js';
+import type { Plugin, RouteRequest } from '../runtime/types.ts';
+import { readInferenceRequest } from './inference-request.ts';
+import type { Models } from './models.ts';
+import { addRoute } from './refusal.ts';
+import { elementsOf, type TensorSpec } from './tensor.ts';
 
 const PLATFORM = 'onnx_onnxv1';
 

@@ -1,11 +1,11 @@
-import type { CairnClient } from '../../client/index.js';
-import type { InputSpec } from './model-json.js';
-import { hasIndependentRows } from './predict/row-independence.js';
-import { foundText, invalidInput, Refusal } from './refusal.js';
-import type { ModelFile } from './runtime/lane.js';
-import type { Runtime } from './runtime/runtime.js';
-import type { StoredVersion } from './store/keys.js';
-import { fitsShape, shapeText, type Tensors, type TensorSpec } from './tensor.js';
+import type { CairnClient } from '../../client/index.ts';
+import type { InputSpec } from './model-json.ts';
+import { hasIndependentRows } from './predict/row-independence.ts';
+import { foundText, invalidInput, Refusal } from './refusal.ts';
+import type { ModelFile } from './runtime/lane.ts';
+import type { Runtime } from './runtime/runtime.ts';
+import type { StoredVersion } from './store/keys.ts';
+import { fitsShape, shapeText, type Tensors, type TensorSpec } from './tensor.ts';
 
 /** A `RouteRequest` fits this interface. Its signal is created on first use, so only slow paths read the signal. */
 export interface Caller {

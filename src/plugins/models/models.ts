@@ -1,12 +1,12 @@
 // Resolves the model version of a call, and caches the most recently used files. The cache never decides on rights or
 // versions: a call looks up only the version that its own client has just read.
 
-import type { CairnClient } from '../../client/index.js';
-import { Model, type Caller } from './model.js';
-import { isRefusalWith } from './refusal.js';
-import { MAX_LOADED_MODELS, type ModelFile } from './runtime/lane.js';
-import type { Runtime } from './runtime/runtime.js';
-import { readModel } from './store/catalog.js';
+import type { CairnClient } from '../../client/index.ts';
+import { Model, type Caller } from './model.ts';
+import { isRefusalWith } from './refusal.ts';
+import { MAX_LOADED_MODELS, type ModelFile } from './runtime/lane.ts';
+import type { Runtime } from './runtime/runtime.ts';
+import { readModel } from './store/catalog.ts';
 import {
   checkedModelName,
   checkedVersion,
@@ -18,8 +18,8 @@ import {
   partsPrefix,
   modelVersionOf,
   versionKey,
-} from './store/keys.js';
-import { readModelFile } from './store/parts.js';
+} from './store/keys.ts';
+import { readModelFile } from './store/parts.ts';
 
 export class Models {
   readonly #runtime: Runtime;

@@ -1,9 +1,9 @@
 // The options come from the operator's configuration file. A mistake ends the start of the plugin,
 // with a message that `cairn plugin list` shows.
 
-import { OptionsError, type PluginOptions } from '../runtime/index.js';
-import { foundText, isObject } from './refusal.js';
-import { EXPECTED_NAME, isModelName, MODELS_PREFIX } from './store/keys.js';
+import { OptionsError, type PluginOptions } from '../runtime/index.ts';
+import { foundText, isObject } from './refusal.ts';
+import { EXPECTED_NAME, isModelName, MODELS_PREFIX } from './store/keys.ts';
 
 /** This timeout, one second in the fast lane and a thread start together stay below the default `--request-timeout`. */
 const DEFAULT_TIMEOUT_MS = 5000;

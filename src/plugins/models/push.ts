@@ -1,18 +1,18 @@
 // Checks a file and the paths of its inputs before the file is stored, so that a version that
 // becomes current also loads.
 
-import { parsePath } from '../../encoding/json/filter/path.js';
-import { spellingRemedyOf } from '../../encoding/text/path-spelling.js';
-import { pointerTo } from '../../encoding/json/pointer.js';
-import type { RouteRequest } from '../runtime/types.js';
-import type { InputSpec, PushJson, VersionJson } from './model-json.js';
-import { namesText } from './model.js';
-import { foundText, isRefusalWith, Refusal, badRequest } from './refusal.js';
-import type { Signature } from './runtime/messages.js';
-import type { Runtime } from './runtime/runtime.js';
-import { checkedModelName, MAX_MODEL_BYTES, versionJson } from './store/keys.js';
-import { writeModelVersion } from './store/write-version.js';
-import type { TensorSpec } from './tensor.js';
+import { parsePath } from '../../encoding/json/filter/path.ts';
+import { spellingRemedyOf } from '../../encoding/text/path-spelling.ts';
+import { pointerTo } from '../../encoding/json/pointer.ts';
+import type { RouteRequest } from '../runtime/types.ts';
+import type { InputSpec, PushJson, VersionJson } from './model-json.ts';
+import { namesText } from './model.ts';
+import { foundText, isRefusalWith, Refusal, badRequest } from './refusal.ts';
+import type { Signature } from './runtime/messages.ts';
+import type { Runtime } from './runtime/runtime.ts';
+import { checkedModelName, MAX_MODEL_BYTES, versionJson } from './store/keys.ts';
+import { writeModelVersion } from './store/write-version.ts';
+import type { TensorSpec } from './tensor.ts';
 
 const ZIPMAP = 'For a classifier of scikit-learn, export with the option zipmap=False';
 const EXTERNAL_WEIGHTS =

@@ -1,7 +1,7 @@
-import { ClientError } from '../../client/index.js';
-import { shortened } from '../../encoding/json/pointer.js';
-import type { Plugin, RouteHandler, RouteMethod } from '../runtime/types.js';
-import type { ErrorJson } from './model-json.js';
+import { ClientError } from '../../client/index.ts';
+import { shortened } from '../../encoding/json/pointer.ts';
+import type { Plugin, RouteHandler, RouteMethod } from '../runtime/types.ts';
+import type { ErrorJson } from './model-json.ts';
 
 const STATUSES = {
   invalid_request: 400,

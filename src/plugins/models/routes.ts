@@ -1,15 +1,15 @@
-import { AuthError } from '../../client/index.js';
-import type { Plugin, RouteMethod, RouteRequest } from '../runtime/types.js';
-import { objectOf } from './body.js';
-import type { ModelListJson } from './model-json.js';
-import type { Models } from './models.js';
-import { predict } from './predict/predict.js';
-import { push } from './push.js';
-import { addRoute } from './refusal.js';
-import type { Runtime } from './runtime/runtime.js';
-import { deleteModel, deleteVersion, listModels, useVersion } from './store/catalog.js';
-import { checkedModelName, checkedVersion } from './store/keys.js';
-import { deleteOrphanParts } from './store/parts.js';
+import { AuthError } from '../../client/index.ts';
+import type { Plugin, RouteMethod, RouteRequest } from '../runtime/types.ts';
+import { objectOf } from './body.ts';
+import type { ModelListJson } from './model-json.ts';
+import type { Models } from './models.ts';
+import { predict } from './predict/predict.ts';
+import { push } from './push.ts';
+import { addRoute } from './refusal.ts';
+import type { Runtime } from './runtime/runtime.ts';
+import { deleteModel, deleteVersion, listModels, useVersion } from './store/catalog.ts';
+import { checkedModelName, checkedVersion } from './store/keys.ts';
+import { deleteOrphanParts } from './store/parts.ts';
 
 const MODEL = '/v2/models/:name';
 const VERSION = `${MODEL}/versions/:version`;

@@ -2,8 +2,8 @@
 // each element is checked first. JSON has no NaN or Infinity, and most of its readers round integers
 // beyond 2^53. Both directions write those as strings, as the JSON of Protocol Buffers does.
 
-import type { Datatype, TensorSpec } from './model-json.js';
-import { foundText, invalidInput } from './refusal.js';
+import type { Datatype, TensorSpec } from './model-json.ts';
+import { foundText, invalidInput } from './refusal.ts';
 
 export type { Datatype, TensorSpec };
 

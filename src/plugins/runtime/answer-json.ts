@@ -1,5 +1,5 @@
-import { stringifyWithBigints } from '../../base/bigint-json.js';
-import { found, typeTagOf } from '../../client/found.js';
+import { stringifyWithBigints } from '../../base/bigint-json.ts';
+import { found, typeTagOf } from '../../client/found.ts';
 
 /** Every value that `JSON.stringify` encodes lossily leaves one of these patterns in the output. */
 const TRACE_OF_LOSS = /null|\{\}|\{"0":|"Buffer"/;

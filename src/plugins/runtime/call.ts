@@ -1,10 +1,10 @@
-import { parseWithBigints } from '../../base/bigint-json.js';
-import type { CallMessage } from '../../base/plugin-messages.js';
-import { found } from '../../client/found.js';
-import type { CairnClient } from '../../client/index.js';
-import type { CallerClients, ClientLease } from './caller-clients.js';
-import { RouteError } from './route-error.js';
-import type { RouteRequest } from './types.js';
+import { parseWithBigints } from '../../base/bigint-json.ts';
+import type { CallMessage } from '../../base/plugin-messages.ts';
+import { found } from '../../client/found.ts';
+import type { CairnClient } from '../../client/index.ts';
+import type { CallerClients, ClientLease } from './caller-clients.ts';
+import { RouteError } from './route-error.ts';
+import type { RouteRequest } from './types.ts';
 
 const BYTE_ORDER_MARK = '\uFEFF';
 

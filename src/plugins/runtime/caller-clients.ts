@@ -1,4 +1,4 @@
-import type { CairnClient } from '../../client/index.js';
+import type { CairnClient } from '../../client/index.ts';
 
 export const MAX_KEPT_CLIENTS = 64;
 

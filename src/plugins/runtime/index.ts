@@ -12,8 +12,8 @@ export type {
   RouteRequest,
   TriggerHandler,
   TriggerOptions,
-} from './types.js';
-export { OptionsError } from './options-error.js';
+} from './types.ts';
+export { OptionsError } from './options-error.ts';
 export {
   AuthError,
   ClientError,
@@ -27,4 +27,4 @@ export {
   QueryError,
   SchemaError,
   UnavailableError,
-} from '../../client/errors.js';
+} from '../../client/errors.ts';

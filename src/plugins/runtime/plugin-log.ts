@@ -2,10 +2,10 @@
 // node, which has one thread and one log for all its work. So a token bucket limits their rate, and
 // a line that is dropped is not even formatted.
 
-import { parseJsonText } from '../../base/parse-json.js';
+import { parseJsonText } from '../../base/parse-json.ts';
 import { pino, stdSerializers, type Logger } from 'pino';
-import type { LogMessage } from '../../base/plugin-messages.js';
-import type { Clock } from '../../ports/clock.js';
+import type { LogMessage } from '../../base/plugin-messages.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 export const MAX_BURST_LINES = 1000;
 export const MAX_LINES_PER_SECOND = 100;

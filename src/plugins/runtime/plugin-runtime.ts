@@ -3,19 +3,19 @@
 // process, so nothing here recovers or repeats.
 
 import { setMaxListeners } from 'node:events';
-import type { Logger } from '../../base/logger.js';
-import type { FailedMessage, FromPlugin, StartMessage, ToPlugin } from '../../base/plugin-messages.js';
-import { found } from '../../client/found.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
-import { CallerClients, type SharedClient } from './caller-clients.js';
-import { OptionsError } from './options-error.js';
-import { RouteCalls } from './route-calls.js';
-import { checkedRouteError } from './route-error.js';
-import { TriggerHold } from './triggers/handler-calls.js';
-import { Trigger, type TriggerLocks } from './triggers/trigger.js';
-import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.js';
-import { errorMessage } from '../../base/error-message.js';
+import type { Logger } from '../../base/logger.ts';
+import type { FailedMessage, FromPlugin, StartMessage, ToPlugin } from '../../base/plugin-messages.ts';
+import { found } from '../../client/found.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import { CallerClients, type SharedClient } from './caller-clients.ts';
+import { OptionsError } from './options-error.ts';
+import { RouteCalls } from './route-calls.ts';
+import { checkedRouteError } from './route-error.ts';
+import { TriggerHold } from './triggers/handler-calls.ts';
+import { Trigger, type TriggerLocks } from './triggers/trigger.ts';
+import type { Plugin, PluginLogger, PluginSetup, TriggerHandler, TriggerOptions } from './types.ts';
+import { errorMessage } from '../../base/error-message.ts';
 
 export const MAX_SETUP_MS = 60_000;
 /** Each trigger takes one of the 64 streams of `plugin.cairn`. */

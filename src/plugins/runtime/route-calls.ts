@@ -1,12 +1,12 @@
-import type { Logger } from '../../base/logger.js';
-import type { AnswerMessage, CallMessage, PluginProblem } from '../../base/plugin-messages.js';
-import { AuthError, ClientError, LockHeldError, LockLostError } from '../../client/errors.js';
-import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.js';
-import { answerJson } from './answer-json.js';
-import { Call, CallRequest } from './call.js';
-import type { CallerClients } from './caller-clients.js';
-import { RouteError } from './route-error.js';
-import { PluginRouter } from './router.js';
+import type { Logger } from '../../base/logger.ts';
+import type { AnswerMessage, CallMessage, PluginProblem } from '../../base/plugin-messages.ts';
+import { AuthError, ClientError, LockHeldError, LockLostError } from '../../client/errors.ts';
+import { hasMoreContainers, MAX_CONTAINERS_PER_HEAP_MB } from '../../encoding/json/container-limit.ts';
+import { answerJson } from './answer-json.ts';
+import { Call, CallRequest } from './call.ts';
+import type { CallerClients } from './caller-clients.ts';
+import { RouteError } from './route-error.ts';
+import { PluginRouter } from './router.ts';
 
 const MAX_ANSWER_BYTES = 16 << 20;
 

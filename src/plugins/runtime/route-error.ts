@@ -1,7 +1,7 @@
-import { parseJsonText } from '../../base/parse-json.js';
-import type { PluginProblem } from '../../base/plugin-messages.js';
-import { found, typeTagOf } from '../../client/found.js';
-import { answerJson } from './answer-json.js';
+import { parseJsonText } from '../../base/parse-json.ts';
+import type { PluginProblem } from '../../base/plugin-messages.ts';
+import { found, typeTagOf } from '../../client/found.ts';
+import { answerJson } from './answer-json.ts';
 
 const CODE = /^[a-z][a-z0-9_]{0,63}$/;
 /** The node writes these members of a problem itself. */

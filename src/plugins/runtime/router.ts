@@ -1,6 +1,6 @@
-import { found } from '../../client/found.js';
-import { RouteError } from './route-error.js';
-import type { RouteHandler, RouteMethod } from './types.js';
+import { found } from '../../client/found.ts';
+import { RouteError } from './route-error.ts';
+import type { RouteHandler, RouteMethod } from './types.ts';
 
 const METHODS: readonly string[] = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] satisfies RouteMethod[];
 const MAX_ROUTES = 256;

@@ -1,6 +1,6 @@
 // What the author of a plugin sees. `cairn-kv/plugin` publishes these types, so they only grow.
 
-import type { CairnClient, Filter, FilteredWatchEvent } from '../../client/index.js';
+import type { CairnClient, Filter, FilteredWatchEvent } from '../../client/index.ts';
 
 /**
  * The default export of a plugin's module. It adds all routes and triggers before it returns, or

@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import { Backoff } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import { retry } from './leader-rpc.js';
+import { CairnError } from '../../base/errors.ts';
+import { Backoff } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { retry } from './leader-rpc.ts';
 
 const PAUSES_MS = [5, 100] as const;
 

@@ -16,12 +16,12 @@ import {
   offsetMsAt,
   type ClockStep,
   type ClockSteps,
-} from '../../base/clock-steps.js';
-import { errorOrThrow } from '../../base/errors.js';
-import { REVISIONS_PER_MS_AHEAD, revisionToMs, type Revision } from '../../base/times.js';
-import type { RevisionClock } from '../groups/revision-clock.js';
-import type { ClusterContext } from './context.js';
-import { defineSetting, type Setting, type SettingDefinition, type Settings, type Versioned } from './settings.js';
+} from '../../base/clock-steps.ts';
+import { errorOrThrow } from '../../base/errors.ts';
+import { REVISIONS_PER_MS_AHEAD, revisionToMs, type Revision } from '../../base/times.ts';
+import type { RevisionClock } from '../groups/revision-clock.ts';
+import type { ClusterContext } from './context.ts';
+import { defineSetting, type Setting, type SettingDefinition, type Settings, type Versioned } from './settings.ts';
 
 export interface RecordedSteps extends Versioned {
   readonly steps: ClockSteps;

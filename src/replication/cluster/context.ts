@@ -1,13 +1,13 @@
-import type { Logger } from '../../base/logger.js';
-import type { Features } from '../../base/versions.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../groups/group-host.js';
-import type { RoundTrips } from '../peers/round-trips.js';
-import type { PeerCall } from '../peers/rpc.js';
-import type { PeerTransport } from '../peers/transport.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
-import type { QueuePool } from '../../ports/queue-pool.js';
+import type { Logger } from '../../base/logger.ts';
+import type { Features } from '../../base/versions.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { GroupHost } from '../groups/group-host.ts';
+import type { RoundTrips } from '../peers/round-trips.ts';
+import type { PeerCall } from '../peers/rpc.ts';
+import type { PeerTransport } from '../peers/transport.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import type { QueuePool } from '../../ports/queue-pool.ts';
 
 /** The dependencies that a node passes to each of its features. */
 export interface ClusterContext {

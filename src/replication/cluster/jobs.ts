@@ -9,12 +9,12 @@
 //
 // An owner that is cut off keeps running until it hears of its successor. A job must therefore guard against writes by
 // a former owner. The backup does that with a lease, which the leader grants only after `requireOwner`.
-import { CairnError } from '../../base/errors.js';
-import { backOffMs, succeedsWithin } from '../../ports/backoff.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { ClusterContext } from './context.js';
-import { withLeader } from './leader-rpc.js';
-import { defineSetting, type Setting, type Settings, type Versioned } from './settings.js';
+import { CairnError } from '../../base/errors.ts';
+import { backOffMs, succeedsWithin } from '../../ports/backoff.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { ClusterContext } from './context.ts';
+import { withLeader } from './leader-rpc.ts';
+import { defineSetting, type Setting, type Settings, type Versioned } from './settings.ts';
 
 export interface JobSpec<Plan, Run, Status> {
   /** Names the job in its setting and in messages. */

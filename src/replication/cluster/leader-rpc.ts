@@ -6,14 +6,14 @@
 //
 // Idempotence does not suffice for a change: the attempt that seemed lost may arrive after the call has returned, and
 // undo a later change. So each attempt names the state that it may change, by a setting's epoch or by a `fence`.
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Group } from '../groups/group.js';
-import { jsonCodec, type Rpc } from '../peers/rpc.js';
-import type { Caller } from '../../ports/admission-queue.js';
-import { Backoff } from '../../ports/backoff.js';
-import type { ClusterContext } from './context.js';
-import type { PartitionMap } from './partition-map.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Group } from '../groups/group.ts';
+import { jsonCodec, type Rpc } from '../peers/rpc.ts';
+import type { Caller } from '../../ports/admission-queue.ts';
+import { Backoff } from '../../ports/backoff.ts';
+import type { ClusterContext } from './context.ts';
+import type { PartitionMap } from './partition-map.ts';
 
 /** These errors guarantee that the request was not executed, so it can be retried on another leader. */
 const REFUSALS: ReadonlySet<string> = new Set(['not_leader', 'not_ready', 'shutting_down', 'unavailable']);

@@ -1,6 +1,6 @@
-import type { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Group } from '../groups/group.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Group } from '../groups/group.ts';
 
 /** Pauses the jobs that send data out of the cluster, while a standby may have replaced this cluster as the source. */
 export interface JobHold {

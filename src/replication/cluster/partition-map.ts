@@ -1,7 +1,7 @@
-import type { GroupHost } from '../groups/group-host.js';
-import type { PeerTransport } from '../peers/transport.js';
-import { NO_MEMBER } from '../raft/entry.js';
-import type { LeaderCache } from './members/leader-cache.js';
+import type { GroupHost } from '../groups/group-host.ts';
+import type { PeerTransport } from '../peers/transport.ts';
+import { NO_MEMBER } from '../raft/entry.ts';
+import type { LeaderCache } from './members/leader-cache.ts';
 
 /** What routing needs to know of the cluster. Answers at once from what this node knows. */
 export interface PartitionMap {

@@ -1,7 +1,7 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { VersionPage, VersionRange } from '../../storage/engine/damage/version-page.js';
-import type { Rpc } from '../peers/rpc.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { VersionPage, VersionRange } from '../../storage/engine/damage/version-page.ts';
+import type { Rpc } from '../peers/rpc.ts';
 
 export interface RepairRequest extends VersionRange {
   readonly groupId: number;

@@ -7,25 +7,25 @@
 //
 // A feature declares its setting with `defineSetting` and opens it with `Settings.open`. It is
 // then replicated, can be changed from any node with `update`, and is part of every backup.
-import { assert } from '../../base/assert.js';
-import { CairnError, CorruptionError } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import { xxHash32 } from '../../base/hash.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Revision } from '../../base/times.js';
-import { requireFeature, type Feature } from '../../base/versions.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import { refusalIfDamaged } from '../groups/damage-refusal.js';
-import { RowReader, type RowKey } from '../groups/rows.js';
-import { recordPayloadStart } from '../../storage/lsm/record.js';
-import { CLUSTER_DATA, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
-import type { Entry } from '../raft/entry.js';
-import type { Raft } from '../raft/raft.js';
-import type { ClusterContext } from './context.js';
-import { isRefusal, jsonRpc, RpcEndpoint, withLeader } from './leader-rpc.js';
-import { NO_MIRROR, type MirrorRole } from './mirror-role.js';
+import { assert } from '../../base/assert.ts';
+import { CairnError, CorruptionError } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Revision } from '../../base/times.ts';
+import { requireFeature, type Feature } from '../../base/versions.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { refusalIfDamaged } from '../groups/damage-refusal.ts';
+import { RowReader, type RowKey } from '../groups/rows.ts';
+import { recordPayloadStart } from '../../storage/lsm/record.ts';
+import { CLUSTER_DATA, LATEST, spaceOf } from '../../storage/lsm/row-key.ts';
+import type { Entry } from '../raft/entry.ts';
+import type { Raft } from '../raft/raft.ts';
+import type { ClusterContext } from './context.ts';
+import { isRefusal, jsonRpc, RpcEndpoint, withLeader } from './leader-rpc.ts';
+import { NO_MIRROR, type MirrorRole } from './mirror-role.ts';
 
 export interface Versioned {
   /** Rises with each change, by one except in `copy`. A setting that was never written has epoch 0. */

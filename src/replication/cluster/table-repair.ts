@@ -2,18 +2,18 @@
 // holes-are-repaired). Each page of a hole's key range comes from any member that can read it, so the repair succeeds
 // even if every replica is damaged somewhere. The engine turns the pages into tables (storage/engine/damage/).
 
-import { AssertionFailure } from '../../base/assert.js';
-import { errorMessage } from '../../base/error-message.js';
-import { CairnError } from '../../base/errors.js';
-import { backOffMs, sleep } from '../../ports/backoff.js';
-import { DiskError } from '../../ports/disk.js';
-import type { DamagedTable } from '../../storage/engine/damage/table-damage.js';
-import type { RepairSource } from '../../storage/engine/damage/table-patcher.js';
-import { readVersionPage } from '../../storage/engine/damage/version-page.js';
-import { EngineClosing } from '../../storage/engine/retry.js';
-import type { Group } from '../groups/group.js';
-import type { ClusterContext } from './context.js';
-import { REPAIR, type RepairPage, type RepairRequest } from './repair-rpc.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { errorMessage } from '../../base/error-message.ts';
+import { CairnError } from '../../base/errors.ts';
+import { backOffMs, sleep } from '../../ports/backoff.ts';
+import { DiskError } from '../../ports/disk.ts';
+import type { DamagedTable } from '../../storage/engine/damage/table-damage.ts';
+import type { RepairSource } from '../../storage/engine/damage/table-patcher.ts';
+import { readVersionPage } from '../../storage/engine/damage/version-page.ts';
+import { EngineClosing } from '../../storage/engine/retry.ts';
+import type { Group } from '../groups/group.ts';
+import type { ClusterContext } from './context.ts';
+import { REPAIR, type RepairPage, type RepairRequest } from './repair-rpc.ts';
 
 const PAGE_TIMEOUT_MS = 5_000;
 /** The pause after a failed round doubles, because a repair that fails for lack of space has cost much work. */

@@ -12,13 +12,13 @@
 // - A single node also stores where its log ended at the start. All earlier timelines end there. In a
 //   cluster, the log of one node says nothing about the others.
 
-import { errorOrThrow } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Timer } from '../../ports/clock.js';
-import { randomHex } from '../../ports/random.js';
-import type { ClusterContext } from './context.js';
-import { every } from './jobs.js';
-import { defineSetting, type Setting, type SettingDefinition, type Settings, type Versioned } from './settings.js';
+import { errorOrThrow } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { randomHex } from '../../ports/random.ts';
+import type { ClusterContext } from './context.ts';
+import { every } from './jobs.ts';
+import { defineSetting, type Setting, type SettingDefinition, type Settings, type Versioned } from './settings.ts';
 
 /** The point that a cluster had reached when it stopped, or the point up to which a reader has read. */
 export interface Position {

@@ -1,9 +1,9 @@
-import { xxHash32 } from '../../base/hash.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { PrefetchList } from '../../storage/lsm/memtable/hash-index.js';
-import { spaceOf } from '../../storage/lsm/row-key.js';
-import { MANY_KEYS, RowReader } from './rows.js';
+import { xxHash32 } from '../../base/hash.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { PrefetchList } from '../../storage/lsm/memtable/hash-index.ts';
+import { spaceOf } from '../../storage/lsm/row-key.ts';
+import { MANY_KEYS, RowReader } from './rows.ts';
 
 const rows = new RowReader();
 

@@ -1,6 +1,6 @@
-import { CairnError } from '../../base/errors.js';
-import { isCorruption } from '../../storage/engine/damage/read-errors.js';
-import type { Group } from './group.js';
+import { CairnError } from '../../base/errors.ts';
+import { isCorruption } from '../../storage/engine/damage/read-errors.ts';
+import type { Group } from './group.ts';
 
 /**
  * Converts the `corruption` of a read in these groups to `not_ready` if an intact replica takes over or a repair is under

@@ -1,5 +1,5 @@
-import type { LoggedEntry } from '../../storage/log/entry-reader.js';
-import type { Entry, EntryKind } from '../raft/entry.js';
+import type { LoggedEntry } from '../../storage/log/entry-reader.ts';
+import type { Entry, EntryKind } from '../raft/entry.ts';
 
 /**
  * The log stores the kind of an entry as its index here. A normal entry has rows (rows.ts), a

@@ -6,36 +6,36 @@
 // the messages leave, and all that must be durable goes into one log record. Committed entries are
 // applied in order, and then their writes are answered. The steps are in host/.
 
-import type { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { ReplicaRange } from '../../storage/log/segment.js';
-import type { Timer } from '../../ports/clock.js';
-import type { RoundTrips } from '../peers/round-trips.js';
-import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
-import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
-import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
-import type { Group } from './group.js';
-import type { RevisionClock } from './revision-clock.js';
-import { ClusterHealth, type HealthLinks } from './health/cluster-health.js';
-import { LatencySampler } from './health/latency-sampler.js';
-import { CatchUp } from './host/catch-up.js';
-import { FencedCommits } from './host/fenced-commits.js';
-import { ClusterClocks } from './host/cluster-clocks.js';
-import { enforceDeadlines } from './host/deadlines.js';
-import { EntryMemory } from './host/entry-memory.js';
-import { Leadership } from './host/leadership.js';
-import type { LogMonitor } from './host/log-monitor.js';
-import { ReplicaChanges, type ReplicaChangesOptions } from './host/replica-changes.js';
-import { Ticking } from './host/ticking.js';
-import { TurnLoop, type TurnLoopOptions } from './host/turn-loop.js';
-import { WriteOrigins } from './host/write-origins.js';
-import { Proposing } from './host/proposing.js';
-import { TableRepairs } from './recovery/table-repairs.js';
-import type { BulkSource } from './snapshots/snapshot-receiver.js';
-import type { SnapshotStreams } from './snapshots/snapshot-streams.js';
-import { settling, type Done } from './waiters.js';
+import type { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { ReplicaRange } from '../../storage/log/segment.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { RoundTrips } from '../peers/round-trips.ts';
+import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.ts';
+import type { AppendMessage, Message, TailMessage } from '../raft/message.ts';
+import type { ConfigProposal, ConfigRefusal } from '../raft/ready.ts';
+import type { Group } from './group.ts';
+import type { RevisionClock } from './revision-clock.ts';
+import { ClusterHealth, type HealthLinks } from './health/cluster-health.ts';
+import { LatencySampler } from './health/latency-sampler.ts';
+import { CatchUp } from './host/catch-up.ts';
+import { FencedCommits } from './host/fenced-commits.ts';
+import { ClusterClocks } from './host/cluster-clocks.ts';
+import { enforceDeadlines } from './host/deadlines.ts';
+import { EntryMemory } from './host/entry-memory.ts';
+import { Leadership } from './host/leadership.ts';
+import type { LogMonitor } from './host/log-monitor.ts';
+import { ReplicaChanges, type ReplicaChangesOptions } from './host/replica-changes.ts';
+import { Ticking } from './host/ticking.ts';
+import { TurnLoop, type TurnLoopOptions } from './host/turn-loop.ts';
+import { WriteOrigins } from './host/write-origins.ts';
+import { Proposing } from './host/proposing.ts';
+import { TableRepairs } from './recovery/table-repairs.ts';
+import type { BulkSource } from './snapshots/snapshot-receiver.ts';
+import type { SnapshotStreams } from './snapshots/snapshot-streams.ts';
+import { settling, type Done } from './waiters.ts';
 
 /**
  * While this many bytes of entries wait for room in the log or wait to be applied, appends from leaders are dropped.

@@ -1,15 +1,15 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { CairnError, DISCARDED_WRITE_MESSAGE } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
-import { USER_DATA } from '../../storage/lsm/row-key.js';
-import { NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../raft/entry.js';
-import type { Raft } from '../raft/raft.js';
-import type { RoleName } from '../raft/ready.js';
-import { MANY_KEYS, type RowKey } from './rows.js';
-import { TrackedReads } from './tracked-reads.js';
-import { UnappliedRows } from './unapplied-rows.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { CairnError, DISCARDED_WRITE_MESSAGE } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Revision } from '../../base/times.ts';
+import { USER_DATA } from '../../storage/lsm/row-key.ts';
+import { NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../raft/entry.ts';
+import type { Raft } from '../raft/raft.ts';
+import type { RoleName } from '../raft/ready.ts';
+import { MANY_KEYS, type RowKey } from './rows.ts';
+import { TrackedReads } from './tracked-reads.ts';
+import { UnappliedRows } from './unapplied-rows.ts';
 
 /**
  * Called once: with the answer after the entry was applied, or with an error that says what is

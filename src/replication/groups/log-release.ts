@@ -1,13 +1,13 @@
-import { bugPlanted } from '../../base/mutations.js';
-import { Semaphore } from '../../base/semaphore.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Log } from '../../storage/log/log.js';
-import type { ReplicaRange } from '../../storage/log/segment.js';
-import type { Clock } from '../../ports/clock.js';
-import type { FlushedIndexOf } from '../../storage/log/segments.js';
-import type { Group } from './group.js';
-import { copyTail } from './tail-copy.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Log } from '../../storage/log/log.ts';
+import type { ReplicaRange } from '../../storage/log/segment.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { FlushedIndexOf } from '../../storage/log/segments.ts';
+import type { Group } from './group.ts';
+import { copyTail } from './tail-copy.ts';
 
 /** Up to this many segments, no entries are copied, because they may soon be committed and flushed anyway. */
 export const FEW_SEGMENTS = 3;

@@ -1,7 +1,7 @@
-import { assert } from '../../base/assert.js';
-import { revisionAtMs, REVISIONS_PER_MS, REVISIONS_PER_MS_AHEAD, type Revision } from '../../base/times.js';
-import { MAX_PEER_REVISION } from '../../encoding/codec/peer-protocol.js';
-import type { Clock } from '../../ports/clock.js';
+import { assert } from '../../base/assert.ts';
+import { revisionAtMs, REVISIONS_PER_MS, REVISIONS_PER_MS_AHEAD, type Revision } from '../../base/times.ts';
+import { MAX_PEER_REVISION } from '../../encoding/codec/peer-protocol.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 export const MAX_REVISION: Revision = Number.MAX_SAFE_INTEGER - 1;
 

@@ -1,9 +1,9 @@
-import type { Log } from '../../storage/log/log.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Raft } from '../raft/raft.js';
-import { sleep } from '../../ports/backoff.js';
-import { COPIED, COPY_ENDS, entryKindOf } from './entry-kinds.js';
-import type { Group } from './group.js';
+import type { Log } from '../../storage/log/log.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Raft } from '../raft/raft.ts';
+import { sleep } from '../../ports/backoff.ts';
+import { COPIED, COPY_ENDS, entryKindOf } from './entry-kinds.ts';
+import type { Group } from './group.ts';
 
 /** The most bytes in one slice. Less if the log's ring is small. */
 const SLICE_BYTES = 256 * 1024;

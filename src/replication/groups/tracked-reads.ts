@@ -3,10 +3,10 @@
 // group knows the rows that waiting writes have read, and marks those that an entry changes (rule
 // fetched-rows-are-current). While no write waits, the rows of an entry are not looked at.
 
-import { copyBytes, equalRanges } from '../../base/bytes.js';
-import { xxHash32 } from '../../base/hash.js';
-import type { Entry } from '../raft/entry.js';
-import { RowReader, type RowKey } from './rows.js';
+import { copyBytes, equalRanges } from '../../base/bytes.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import type { Entry } from '../raft/entry.ts';
+import { RowReader, type RowKey } from './rows.ts';
 
 export interface TrackedRead extends RowKey {
   readonly namespace: number;

@@ -4,12 +4,12 @@
 // It is a hash table with chains instead of a `Map`. A `Map` allocates a new table again and again while entries come
 // and go, and its old tables keep the dead writes alive through young collections.
 
-import { equalRanges } from '../../base/bytes.js';
-import { Fifo } from '../../base/fifo.js';
-import { xxHash32 } from '../../base/hash.js';
-import type { Revision } from '../../base/times.js';
-import { NO_DATA, type Entry } from '../raft/entry.js';
-import { MANY_KEYS, RowReader, type RowKey } from './rows.js';
+import { equalRanges } from '../../base/bytes.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import type { Revision } from '../../base/times.ts';
+import { NO_DATA, type Entry } from '../raft/entry.ts';
+import { MANY_KEYS, RowReader, type RowKey } from './rows.ts';
 
 /** A power of two. */
 const MIN_BUCKETS = 64;

@@ -1,4 +1,4 @@
-import type { CairnError } from '../../base/errors.js';
+import type { CairnError } from '../../base/errors.ts';
 
 /**
  * Called once: with null and a number whose meaning depends on the caller, or with the error that

@@ -1,10 +1,10 @@
-import { copyInto, writeUint53 } from '../../base/bytes.js';
-import { MAX_FRAME_ITEMS, TAG } from '../../encoding/codec/peer-protocol.js';
-import { MAX_VARINT_BYTES, writeVarint } from '../../encoding/codec/varint.js';
-import type { Entry } from '../raft/entry.js';
-import type { AppendMessage, CommitMessage } from '../raft/message.js';
-import { PACKED_HEAD_BYTES, type FrameBuilder } from './frame-builder.js';
-import { ENTRY_KINDS } from './message-writer.js';
+import { copyInto, writeUint53 } from '../../base/bytes.ts';
+import { MAX_FRAME_ITEMS, TAG } from '../../encoding/codec/peer-protocol.ts';
+import { MAX_VARINT_BYTES, writeVarint } from '../../encoding/codec/varint.ts';
+import type { Entry } from '../raft/entry.ts';
+import type { AppendMessage, CommitMessage } from '../raft/message.ts';
+import { PACKED_HEAD_BYTES, type FrameBuilder } from './frame-builder.ts';
+import { ENTRY_KINDS } from './message-writer.ts';
 
 const REVISION_BYTES = 8;
 /** The maximum sizes of a row without its entries, and of an entry without its data. */

@@ -1,4 +1,4 @@
-import type { Clock } from '../../ports/clock.js';
+import type { Clock } from '../../ports/clock.ts';
 
 /** Time by which senders may run ahead of the rate. */
 const BURST_MS = 20;

@@ -1,12 +1,12 @@
-import { assert } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import { decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
-import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import type { PeerIdentity } from './handshake.js';
-import type { PeerHost } from './host.js';
-import type { PeerSocket, SocketOwner } from './peer-socket.js';
-import { BulkAborted, refusalOf } from './refusal.js';
+import { assert } from '../../base/assert.ts';
+import { CairnError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { decodePeerFrame } from '../../encoding/codec/peer-protocol.ts';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import type { PeerIdentity } from './handshake.ts';
+import type { PeerHost } from './host.ts';
+import type { PeerSocket, SocketOwner } from './peer-socket.ts';
+import { BulkAborted, refusalOf } from './refusal.ts';
 
 /** The receiving end of a bulk stream, for its reader. One `next` at a time. */
 export interface BulkStream {

@@ -1,18 +1,18 @@
-import { assert } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import { detour } from '../../base/failpoints.js';
-import type { PooledBuffer } from '../../base/pooled-buffer.js';
-import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import { TAG, decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Bandwidth } from './bandwidth.js';
-import { FrameBuilder } from './frame-builder.js';
-import type { PeerIdentity } from './handshake.js';
-import type { PeerHost } from './host.js';
-import { writeBytes } from './message-writer.js';
-import type { PeerSocket, SocketOwner } from './peer-socket.js';
-import { BulkAborted, refusalOf } from './refusal.js';
+import { assert } from '../../base/assert.ts';
+import { CairnError } from '../../base/errors.ts';
+import { detour } from '../../base/failpoints.ts';
+import type { PooledBuffer } from '../../base/pooled-buffer.ts';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import { TAG, decodePeerFrame } from '../../encoding/codec/peer-protocol.ts';
+import { varintBytes, writeVarint } from '../../encoding/codec/varint.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Bandwidth } from './bandwidth.ts';
+import { FrameBuilder } from './frame-builder.ts';
+import type { PeerIdentity } from './handshake.ts';
+import type { PeerHost } from './host.ts';
+import { writeBytes } from './message-writer.ts';
+import type { PeerSocket, SocketOwner } from './peer-socket.ts';
+import { BulkAborted, refusalOf } from './refusal.ts';
 
 /** A longer chunk travels in pieces of this size. */
 const PIECE_BYTES = 64 << 10;

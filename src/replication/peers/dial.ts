@@ -1,11 +1,11 @@
-import { decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
-import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import type { Timer } from '../../ports/clock.js';
-import type { Connection } from '../../ports/network.js';
-import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type Purpose } from './handshake.js';
-import type { PeerHost } from './host.js';
-import { PeerSocket, type SocketOwner } from './peer-socket.js';
-import { refusalOf, type Refusal } from './refusal.js';
+import { decodePeerFrame } from '../../encoding/codec/peer-protocol.ts';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { Connection } from '../../ports/network.ts';
+import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type Purpose } from './handshake.ts';
+import type { PeerHost } from './host.ts';
+import { PeerSocket, type SocketOwner } from './peer-socket.ts';
+import { refusalOf, type Refusal } from './refusal.ts';
 
 /**
  * How an attempt ends: a socket after both hellos, which needs a new owner at once, or a reason.

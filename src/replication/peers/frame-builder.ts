@@ -1,6 +1,6 @@
-import { PooledBuffer } from '../../base/pooled-buffer.js';
-import { PEER_HEADER_BYTES, writePeerHeader } from '../../encoding/codec/peer-frame.js';
-import { writeVarint } from '../../encoding/codec/varint.js';
+import { PooledBuffer } from '../../base/pooled-buffer.ts';
+import { PEER_HEADER_BYTES, writePeerHeader } from '../../encoding/codec/peer-frame.ts';
+import { writeVarint } from '../../encoding/codec/varint.ts';
 
 /** The length of a packed item is a varint that is padded to this size, so that the item can grow in place. */
 const LENGTH_BYTES = 4;

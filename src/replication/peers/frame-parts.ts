@@ -1,8 +1,8 @@
-import { allocateUnfilled } from '../../base/allocate-unfilled.js';
-import { malformed } from '../../encoding/codec/peer-fields.js';
-import { PEER_HEADER_BYTES, writePeerHead } from '../../encoding/codec/peer-frame.js';
-import { TAG } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
+import { allocateUnfilled } from '../../base/allocate-unfilled.ts';
+import { malformed } from '../../encoding/codec/peer-fields.ts';
+import { PEER_HEADER_BYTES, writePeerHead } from '../../encoding/codec/peer-frame.ts';
+import { TAG } from '../../encoding/codec/peer-protocol.ts';
+import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.ts';
 
 /** A part of the body of a long frame, which travels in a frame of its own. */
 export interface FramePart {

@@ -1,8 +1,8 @@
-import { Fifo } from '../../base/fifo.js';
-import type { PooledBuffer } from '../../base/pooled-buffer.js';
-import { PEER_HEADER_BYTES } from '../../encoding/codec/peer-frame.js';
-import { partHead } from './frame-parts.js';
-import type { PeerSocket } from './peer-socket.js';
+import { Fifo } from '../../base/fifo.ts';
+import type { PooledBuffer } from '../../base/pooled-buffer.ts';
+import { PEER_HEADER_BYTES } from '../../encoding/codec/peer-frame.ts';
+import { partHead } from './frame-parts.ts';
+import type { PeerSocket } from './peer-socket.ts';
 
 type Output = Pick<PeerSocket, 'write' | 'bufferedBytes'>;
 

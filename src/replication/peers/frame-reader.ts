@@ -1,5 +1,5 @@
-import type { CairnError } from '../../base/errors.js';
-import { FieldReader, malformed } from '../../encoding/codec/peer-fields.js';
+import type { CairnError } from '../../base/errors.ts';
+import { FieldReader, malformed } from '../../encoding/codec/peer-fields.ts';
 import {
   MAX_FRAME_ITEMS,
   MAX_PEER_REVISION,
@@ -7,14 +7,14 @@ import {
   decodePeerFrame,
   peerWire,
   type PeerFrame,
-} from '../../encoding/codec/peer-protocol.js';
-import { NO_DATA, type Entry } from '../raft/entry.js';
-import type { Message } from '../raft/message.js';
-import type { FramePart } from './frame-parts.js';
-import { unzigzag } from './heartbeat-packer.js';
-import { ENTRY_KINDS } from './message-writer.js';
-import { readRareMessage } from './rare-messages.js';
-import type { ReceivedCall } from './rpc.js';
+} from '../../encoding/codec/peer-protocol.ts';
+import { NO_DATA, type Entry } from '../raft/entry.ts';
+import type { Message } from '../raft/message.ts';
+import type { FramePart } from './frame-parts.ts';
+import { unzigzag } from './heartbeat-packer.ts';
+import { ENTRY_KINDS } from './message-writer.ts';
+import { readRareMessage } from './rare-messages.ts';
+import type { ReceivedCall } from './rpc.ts';
 
 const T = TAG.message;
 const { RaftMessageType } = peerWire;

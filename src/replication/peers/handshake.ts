@@ -1,9 +1,9 @@
-import type { Revision } from '../../base/times.js';
-import { UNNAMED_VERSION } from '../../base/versions.js';
-import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
-import { certifiesNode } from '../../ports/network.js';
-import { currentRun, lineageOf, type Lineage } from './lineage.js';
-import type { Refusal } from './refusal.js';
+import type { Revision } from '../../base/times.ts';
+import { UNNAMED_VERSION } from '../../base/versions.ts';
+import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.ts';
+import { certifiesNode } from '../../ports/network.ts';
+import { currentRun, lineageOf, type Lineage } from './lineage.ts';
+import type { Refusal } from './refusal.ts';
 
 /** What a node tells its peers about itself. */
 export interface PeerSelf {

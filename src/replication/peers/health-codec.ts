@@ -1,5 +1,5 @@
-import { SLOW_CAUSES, type HealthReport } from '../../base/slowness.js';
-import type { PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
+import { SLOW_CAUSES, type HealthReport } from '../../base/slowness.ts';
+import type { PeerFrameFields } from '../../encoding/codec/peer-protocol.ts';
 
 type HealthFields = NonNullable<PeerFrameFields['health']>;
 

@@ -1,9 +1,9 @@
-import { assert } from '../../base/assert.js';
-import { TAG } from '../../encoding/codec/peer-protocol.js';
-import { writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
-import type { AppendReply, HeartbeatMessage, HeartbeatReply } from '../raft/message.js';
-import type { FrameBuilder } from './frame-builder.js';
-import { writeFixed } from './message-writer.js';
+import { assert } from '../../base/assert.ts';
+import { TAG } from '../../encoding/codec/peer-protocol.ts';
+import { writeVarint, writeVarintField } from '../../encoding/codec/varint.ts';
+import type { AppendReply, HeartbeatMessage, HeartbeatReply } from '../raft/message.ts';
+import type { FrameBuilder } from './frame-builder.ts';
+import { writeFixed } from './message-writer.ts';
 
 /** The largest clock difference whose zigzag encoding stays below 2^53. A larger difference starts a new batch. */
 const MAX_DIFFERENCE = 2 ** 51;

@@ -2,12 +2,12 @@
 // hello whether another node belongs to a cluster, and a member learns which process runs at an address. A running
 // node responds through incoming-link.ts.
 
-import { decodePeerFrame, type HelloFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Connection, Network } from '../../ports/network.js';
-import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type PeerSelf } from './handshake.js';
-import { DEFAULT_PEER_LIMITS } from './limits.js';
-import { PeerSocket } from './peer-socket.js';
+import { decodePeerFrame, type HelloFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Connection, Network } from '../../ports/network.ts';
+import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type PeerSelf } from './handshake.ts';
+import { DEFAULT_PEER_LIMITS } from './limits.ts';
+import { PeerSocket } from './peer-socket.ts';
 
 const HELLO_TIMEOUT_MS = 5000;
 /** Half of the time for which a connecting peer waits, because its hello can cause a probe. */

@@ -1,18 +1,18 @@
-import type { HealthReport } from '../../base/slowness.js';
-import type { Revision } from '../../base/times.js';
-import type { DataDirectory } from '../raft/configuration.js';
-import type { Message } from '../raft/message.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Network } from '../../ports/network.js';
-import type { Random } from '../../ports/random.js';
-import type { ThrottledWarnings } from './throttled-warnings.js';
-import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
-import type { PeerHello } from './hello-exchange.js';
-import type { PeerLimits } from './limits.js';
-import type { Lineage } from './lineage.js';
-import type { Refusal } from './refusal.js';
-import type { ReceivedCall, WireResponse } from './rpc.js';
-import type { PeerCounters } from './stats.js';
+import type { HealthReport } from '../../base/slowness.ts';
+import type { Revision } from '../../base/times.ts';
+import type { DataDirectory } from '../raft/configuration.ts';
+import type { Message } from '../raft/message.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Network } from '../../ports/network.ts';
+import type { Random } from '../../ports/random.ts';
+import type { ThrottledWarnings } from './throttled-warnings.ts';
+import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.ts';
+import type { PeerHello } from './hello-exchange.ts';
+import type { PeerLimits } from './limits.ts';
+import type { Lineage } from './lineage.ts';
+import type { Refusal } from './refusal.ts';
+import type { ReceivedCall, WireResponse } from './rpc.ts';
+import type { PeerCounters } from './stats.ts';
 
 /** Something that collects output during a loop turn. */
 export interface Flushable {

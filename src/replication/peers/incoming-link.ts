@@ -1,19 +1,19 @@
-import type { HealthReport } from '../../base/slowness.js';
-import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import { TAG, decodePeerFrame, peerWire } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
-import type { Connection } from '../../ports/network.js';
-import { NO_DATA } from '../raft/entry.js';
-import { FrameBuilder } from './frame-builder.js';
-import { FrameParts } from './frame-parts.js';
-import { FrameReader, type ReceivedRequest } from './frame-reader.js';
-import { checkHello, helloFields, type PeerIdentity } from './handshake.js';
-import { decodeHealth } from './health-codec.js';
-import { memberCaller, type PeerHello } from './hello-exchange.js';
-import type { Flushable, PeerHost } from './host.js';
-import { writeBytes } from './message-writer.js';
-import { PeerSocket, type SocketOwner } from './peer-socket.js';
-import { refusalOf, type Refusal } from './refusal.js';
+import type { HealthReport } from '../../base/slowness.ts';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import { TAG, decodePeerFrame, peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.ts';
+import type { Connection } from '../../ports/network.ts';
+import { NO_DATA } from '../raft/entry.ts';
+import { FrameBuilder } from './frame-builder.ts';
+import { FrameParts } from './frame-parts.ts';
+import { FrameReader, type ReceivedRequest } from './frame-reader.ts';
+import { checkHello, helloFields, type PeerIdentity } from './handshake.ts';
+import { decodeHealth } from './health-codec.ts';
+import { memberCaller, type PeerHello } from './hello-exchange.ts';
+import type { Flushable, PeerHost } from './host.ts';
+import { writeBytes } from './message-writer.ts';
+import { PeerSocket, type SocketOwner } from './peer-socket.ts';
+import { refusalOf, type Refusal } from './refusal.ts';
 
 /** What an incoming connection needs from its transport. */
 export interface IncomingHost extends PeerHost {

@@ -2,7 +2,7 @@
 // of a directory is a *run* with a random id, and the hello lists the directory's latest runs. The lists of a copy and
 // its original differ from the copy's first start on. cluster/members/copies/ decides which process is the member.
 
-import type { HelloFields } from '../../encoding/codec/peer-protocol.js';
+import type { HelloFields } from '../../encoding/codec/peer-protocol.ts';
 
 export interface NodeRun {
   /** Rises with each start of the data directory. */

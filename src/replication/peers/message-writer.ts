@@ -1,14 +1,14 @@
-import { unreachable } from '../../base/assert.js';
-import { writeUint53 } from '../../base/bytes.js';
-import { MAX_FRAME_ITEMS, TAG, encodeSnapshotFields, peerWire } from '../../encoding/codec/peer-protocol.js';
+import { unreachable } from '../../base/assert.ts';
+import { writeUint53 } from '../../base/bytes.ts';
+import { MAX_FRAME_ITEMS, TAG, encodeSnapshotFields, peerWire } from '../../encoding/codec/peer-protocol.ts';
 import {
   bytesFieldBytes,
   varintBytes,
   varintFieldBytes,
   writeVarint,
   writeVarintField,
-} from '../../encoding/codec/varint.js';
-import type { Entry } from '../raft/entry.js';
+} from '../../encoding/codec/varint.ts';
+import type { Entry } from '../raft/entry.ts';
 import type {
   AppendMessage,
   AppendReply,
@@ -18,8 +18,8 @@ import type {
   Message,
   SnapshotMessage,
   TailMessage,
-} from '../raft/message.js';
-import type { FrameBuilder } from './frame-builder.js';
+} from '../raft/message.ts';
+import type { FrameBuilder } from './frame-builder.ts';
 
 /**
  * Messages that are a RaftMessage of proto/peer.proto. The others are packed (heartbeat-packer.ts, append-packer.ts).

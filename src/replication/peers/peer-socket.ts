@@ -1,10 +1,10 @@
-import type { PooledBuffer } from '../../base/pooled-buffer.js';
-import { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import { MAX_PEER_HELLO_BYTES, encodePeerFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Connection } from '../../ports/network.js';
-import type { PeerLimits } from './limits.js';
-import type { Refusal } from './refusal.js';
+import type { PooledBuffer } from '../../base/pooled-buffer.ts';
+import { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import { MAX_PEER_HELLO_BYTES, encodePeerFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Connection } from '../../ports/network.ts';
+import type { PeerLimits } from './limits.ts';
+import type { Refusal } from './refusal.ts';
 
 /**
  * Receiving this many bytes of a long frame in one sweep shows that the peer is alive. Fewer bytes without a complete

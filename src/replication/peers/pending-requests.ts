@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { decodeError } from '../../encoding/codec/client-protocol.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { ReceivedResponse } from './frame-reader.js';
-import type { PeerCounters } from './stats.js';
+import { CairnError } from '../../base/errors.ts';
+import { decodeError } from '../../encoding/codec/client-protocol.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { ReceivedResponse } from './frame-reader.ts';
+import type { PeerCounters } from './stats.ts';
 
 interface Pending {
   readonly deadlineMs: number;

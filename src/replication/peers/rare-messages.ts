@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { decodePeerMessage, peerWire, type SnapshotFields } from '../../encoding/codec/peer-protocol.js';
-import { Configuration, type Member } from '../raft/configuration.js';
-import type { Message, SnapshotMeta } from '../raft/message.js';
-import { MEMBER_ROLES } from './message-writer.js';
+import { CairnError } from '../../base/errors.ts';
+import { decodePeerMessage, peerWire, type SnapshotFields } from '../../encoding/codec/peer-protocol.ts';
+import { Configuration, type Member } from '../raft/configuration.ts';
+import type { Message, SnapshotMeta } from '../raft/message.ts';
+import { MEMBER_ROLES } from './message-writer.ts';
 
 const { RaftMessageType } = peerWire;
 

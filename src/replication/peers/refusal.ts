@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 
 /**
  * Why a node refuses a connection. The codes are on the wire, and a later version may send others.

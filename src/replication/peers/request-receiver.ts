@@ -1,8 +1,8 @@
-import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import { decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
-import type { PeerSocket, SocketOwner } from './peer-socket.js';
-import { refusalOf } from './refusal.js';
-import type { ReceivedCall, WireResponse } from './rpc.js';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import { decodePeerFrame } from '../../encoding/codec/peer-protocol.ts';
+import type { PeerSocket, SocketOwner } from './peer-socket.ts';
+import { refusalOf } from './refusal.ts';
+import type { ReceivedCall, WireResponse } from './rpc.ts';
 
 /**
  * The connection of a node that belongs to no cluster yet. It sends one request, gets one response,

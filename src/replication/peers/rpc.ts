@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import { encodeError } from '../../encoding/codec/client-protocol.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
+import { CairnError } from '../../base/errors.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import { encodeError } from '../../encoding/codec/client-protocol.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
 
 /** Writes a value to bytes and reads it again. */
 export interface Codec<T> {

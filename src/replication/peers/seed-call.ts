@@ -1,14 +1,14 @@
-import { CairnError } from '../../base/errors.js';
-import { belowLowestReason } from '../../base/versions.js';
-import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import { decodeError } from '../../encoding/codec/client-protocol.js';
-import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
-import type { Connection } from '../../ports/network.js';
-import { checkHello, helloFields, type PeerSelf, type PeerAddress, type PeerIdentity } from './handshake.js';
-import type { PeerHost } from './host.js';
-import { DEFAULT_PEER_LIMITS } from './limits.js';
-import { PeerSocket, type SocketOwner } from './peer-socket.js';
-import type { Rpc } from './rpc.js';
+import { CairnError } from '../../base/errors.ts';
+import { belowLowestReason } from '../../base/versions.ts';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.ts';
+import { decodeError } from '../../encoding/codec/client-protocol.ts';
+import { decodePeerFrame, peerWire, type PeerFrameFields } from '../../encoding/codec/peer-protocol.ts';
+import type { Connection } from '../../ports/network.ts';
+import { checkHello, helloFields, type PeerSelf, type PeerAddress, type PeerIdentity } from './handshake.ts';
+import type { PeerHost } from './host.ts';
+import { DEFAULT_PEER_LIMITS } from './limits.ts';
+import { PeerSocket, type SocketOwner } from './peer-socket.ts';
+import type { Rpc } from './rpc.ts';
 
 export interface SeedCallOptions extends Pick<PeerHost, 'network' | 'clock'> {
   /** A node without a cluster: its `clusterId` is ''. */

@@ -1,5 +1,5 @@
-import type { Logger, LogFields } from '../../base/logger.js';
-import type { Clock } from '../../ports/clock.js';
+import type { Logger, LogFields } from '../../base/logger.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 const REPEAT_MS = 60_000;
 const MAX_KINDS = 256;

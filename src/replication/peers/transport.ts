@@ -6,32 +6,32 @@
 // does not fit is dropped, and a request fails with an error that says whether it may have been
 // executed.
 
-import { assert } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { Revision } from '../../base/times.js';
-import { HIGHEST_VERSION } from '../../base/versions.js';
-import { isDirectoryOf, type DataDirectory } from '../raft/configuration.js';
-import type { Message } from '../raft/message.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Connection, Listener, Network } from '../../ports/network.js';
-import type { Random } from '../../ports/random.js';
-import { Bandwidth } from './bandwidth.js';
-import { BulkReceiver, type BulkHandler } from './bulk-receiver.js';
-import { BulkSender } from './bulk-sender.js';
-import { ThrottledWarnings } from './throttled-warnings.js';
-import { Dial } from './dial.js';
-import { isSameProcess, type PeerIdentity, type PeerSelf, type PeerAddress } from './handshake.js';
-import type { Flushable, LinkListeners, ProcessGuard } from './host.js';
-import { IncomingLink, type IncomingHost } from './incoming-link.js';
-import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.js';
-import { OutgoingLink } from './outgoing-link.js';
-import type { PeerSocket } from './peer-socket.js';
-import { notDelivered } from './pending-requests.js';
-import { RequestReceiver } from './request-receiver.js';
-import type { Refusal } from './refusal.js';
-import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireResponse } from './rpc.js';
-import { newCounters, type PeerStats } from './stats.js';
+import { assert } from '../../base/assert.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Revision } from '../../base/times.ts';
+import { HIGHEST_VERSION } from '../../base/versions.ts';
+import { isDirectoryOf, type DataDirectory } from '../raft/configuration.ts';
+import type { Message } from '../raft/message.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Connection, Listener, Network } from '../../ports/network.ts';
+import type { Random } from '../../ports/random.ts';
+import { Bandwidth } from './bandwidth.ts';
+import { BulkReceiver, type BulkHandler } from './bulk-receiver.ts';
+import { BulkSender } from './bulk-sender.ts';
+import { ThrottledWarnings } from './throttled-warnings.ts';
+import { Dial } from './dial.ts';
+import { isSameProcess, type PeerIdentity, type PeerSelf, type PeerAddress } from './handshake.ts';
+import type { Flushable, LinkListeners, ProcessGuard } from './host.ts';
+import { IncomingLink, type IncomingHost } from './incoming-link.ts';
+import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.ts';
+import { OutgoingLink } from './outgoing-link.ts';
+import type { PeerSocket } from './peer-socket.ts';
+import { notDelivered } from './pending-requests.ts';
+import { RequestReceiver } from './request-receiver.ts';
+import type { Refusal } from './refusal.ts';
+import { PeerRequests, type Handler, type ReceivedCall, type Rpc, type WireResponse } from './rpc.ts';
+import { newCounters, type PeerStats } from './stats.ts';
 
 const NOWHERE: PeerAddress = { host: '', port: 0 };
 

@@ -1,9 +1,9 @@
-import { bugPlanted } from '../../base/mutations.js';
-import type { Core, Role, Transitions } from './core.js';
-import { NO_MEMBER, type MemberId } from './entry.js';
-import { takeTail } from './log-tail.js';
-import type { Message, VoteReply } from './message.js';
-import { voteResult } from './quorum.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Core, Role, Transitions } from './core.ts';
+import { NO_MEMBER, type MemberId } from './entry.ts';
+import { takeTail } from './log-tail.ts';
+import type { Message, VoteReply } from './message.ts';
+import { voteResult } from './quorum.ts';
 
 /**
  * Campaigns for leadership. A pre-vote (thesis 9.6) first checks whether the candidate would win, without changing any

@@ -1,6 +1,6 @@
-import { CorruptionError } from '../../base/errors.js';
-import { VarintReader, varintBytes, writeVarint } from '../../encoding/codec/varint.js';
-import { Configuration, type Member } from './configuration.js';
+import { CorruptionError } from '../../base/errors.ts';
+import { VarintReader, varintBytes, writeVarint } from '../../encoding/codec/varint.ts';
+import { Configuration, type Member } from './configuration.ts';
 
 /**
  * The payload of a configuration entry. It holds the whole configuration, so that no earlier entry

@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { MemberId } from './entry.js';
+import { assert } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { MemberId } from './entry.ts';
 
 export interface DataDirectory {
   readonly nodeId: string;

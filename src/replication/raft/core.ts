@@ -1,15 +1,15 @@
-import { assert, AssertionFailure } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Configuration } from './configuration.js';
-import { Durability } from './durability.js';
-import { NO_MEMBER, type Entry, type EntryKind, type MemberId } from './entry.js';
-import { RaftMembership } from './membership.js';
-import type { Message, SnapshotMeta } from './message.js';
-import type { RaftEnvironment, RaftOptions, RaftStart } from './options.js';
-import { RaftLog } from './raft-log.js';
-import { Repair } from './repair.js';
-import type { LoadRequest, ReadState, Ready, RoleName } from './ready.js';
+import { assert, AssertionFailure } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Configuration } from './configuration.ts';
+import { Durability } from './durability.ts';
+import { NO_MEMBER, type Entry, type EntryKind, type MemberId } from './entry.ts';
+import { RaftMembership } from './membership.ts';
+import type { Message, SnapshotMeta } from './message.ts';
+import type { RaftEnvironment, RaftOptions, RaftStart } from './options.ts';
+import { RaftLog } from './raft-log.ts';
+import { Repair } from './repair.ts';
+import type { LoadRequest, ReadState, Ready, RoleName } from './ready.ts';
 
 /**
  * Leader, follower or candidate. Each change of role makes a new object, so no state is left over.

@@ -1,8 +1,8 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { Fifo } from '../../base/fifo.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Message } from './message.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Message } from './message.ts';
 
 /**
  * How much of this replica's state is on disk. Writes are numbered and complete in order.

@@ -1,14 +1,14 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { Fifo } from '../../base/fifo.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Core, Role, Transitions } from './core.js';
-import { NO_MEMBER } from './entry.js';
-import { takeTail } from './log-tail.js';
-import type { AppendMessage, HeartbeatMessage, Message, ReadReply, SnapshotMeta } from './message.js';
-import type { ReadState } from './ready.js';
-import type { Repair } from './repair.js';
-import { UNKNOWN_TERM } from './term-runs.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Core, Role, Transitions } from './core.ts';
+import { NO_MEMBER } from './entry.ts';
+import { takeTail } from './log-tail.ts';
+import type { AppendMessage, HeartbeatMessage, Message, ReadReply, SnapshotMeta } from './message.ts';
+import type { ReadState } from './ready.ts';
+import type { Repair } from './repair.ts';
+import { UNKNOWN_TERM } from './term-runs.ts';
 
 /** Replicates the leader's log during one term. Learners and removed members are followers too. */
 export class Follower implements Role {

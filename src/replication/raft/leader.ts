@@ -11,20 +11,20 @@
 // - During a *transfer* the leader accepts no proposals, so that the transferee can catch up with the whole log.
 // - A leader that hears from no quorum for an election timeout steps down.
 
-import { assert } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import { preferring } from '../../base/preferring.js';
-import { encodeConfiguration } from './configuration-codec.js';
-import { changedConfiguration, leftConfiguration, type ConfigChange, type Configuration } from './configuration.js';
-import type { Core, Role, Transitions } from './core.js';
-import { entryBytes, MEMBERS_PER_TERM, NO_DATA, NO_MEMBER, type Entry, type MemberId } from './entry.js';
-import type { Message } from './message.js';
-import type { Progress } from './progress.js';
-import { isQuorum, quorumValue } from './quorum.js';
-import { ReadRounds, type WaitingRead } from './read-rounds.js';
-import type { ConfigProposal, ConfigRefusal, ProposalRefusal, TransferRefusal } from './ready.js';
-import { Replicator } from './replicator.js';
+import { assert } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { preferring } from '../../base/preferring.ts';
+import { encodeConfiguration } from './configuration-codec.ts';
+import { changedConfiguration, leftConfiguration, type ConfigChange, type Configuration } from './configuration.ts';
+import type { Core, Role, Transitions } from './core.ts';
+import { entryBytes, MEMBERS_PER_TERM, NO_DATA, NO_MEMBER, type Entry, type MemberId } from './entry.ts';
+import type { Message } from './message.ts';
+import type { Progress } from './progress.ts';
+import { isQuorum, quorumValue } from './quorum.ts';
+import { ReadRounds, type WaitingRead } from './read-rounds.ts';
+import type { ConfigProposal, ConfigRefusal, ProposalRefusal, TransferRefusal } from './ready.ts';
+import { Replicator } from './replicator.ts';
 
 /** A transfer blocks writes. So a damaged leader's pause after a failure doubles, up to this many election timeouts. */
 const MAX_DECLINED_TIMEOUTS = 10;

@@ -1,6 +1,6 @@
-import type { Core } from './core.js';
-import { entryBytes, NO_MEMBER, type Entry } from './entry.js';
-import type { TailMessage, VoteMessage } from './message.js';
+import type { Core } from './core.ts';
+import { entryBytes, NO_MEMBER, type Entry } from './entry.ts';
+import type { TailMessage, VoteMessage } from './message.ts';
 
 /**
  * Sends a candidate the readable entries after the damaged part of this log. No other running member may have them, and

@@ -1,8 +1,8 @@
-import { assert } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { decodeConfiguration } from './configuration-codec.js';
-import { internConfiguration, NO_CONFIGURATION, type Configuration } from './configuration.js';
-import type { Entry, MemberId } from './entry.js';
+import { assert } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { decodeConfiguration } from './configuration-codec.ts';
+import { internConfiguration, NO_CONFIGURATION, type Configuration } from './configuration.ts';
+import type { Entry, MemberId } from './entry.ts';
 
 /** A configuration and the index of the entry that it comes from. */
 export interface ConfigurationAt {

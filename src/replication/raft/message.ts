@@ -1,5 +1,5 @@
-import type { Entry, MemberId } from './entry.js';
-import type { Configuration } from './configuration.js';
+import type { Entry, MemberId } from './entry.ts';
+import type { Configuration } from './configuration.ts';
 
 /**
  * The messages between the replicas of a group, as plain values: each field maps to one protobuf

@@ -1,8 +1,8 @@
-import type { ConfigurationAt } from './membership.js';
-import type { Entry, MemberId } from './entry.js';
-import type { Pacing } from './pacing.js';
-import type { LogStart } from './raft-log.js';
-import type { UncommittedBytes } from './uncommitted-bytes.js';
+import type { ConfigurationAt } from './membership.ts';
+import type { Entry, MemberId } from './entry.ts';
+import type { Pacing } from './pacing.ts';
+import type { LogStart } from './raft-log.ts';
+import type { UncommittedBytes } from './uncommitted-bytes.ts';
 
 /**
  * What the host provides to a core. The functions return at once and change nothing in the core.

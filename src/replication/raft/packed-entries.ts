@@ -1,5 +1,5 @@
-import { Fifo } from '../../base/fifo.js';
-import { ENTRY_OVERHEAD_BYTES, type Entry, type EntryKind } from './entry.js';
+import { Fifo } from '../../base/fifo.ts';
+import { ENTRY_OVERHEAD_BYTES, type Entry, type EntryKind } from './entry.ts';
 
 const KINDS: readonly EntryKind[] = ['normal', 'noop', 'config'];
 /** Offsets of the four numbers that represent an entry. */

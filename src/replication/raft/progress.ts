@@ -1,6 +1,6 @@
-import { Fifo } from '../../base/fifo.js';
-import type { MemberId } from './entry.js';
-import type { NodeRank } from './pacing.js';
+import { Fifo } from '../../base/fifo.ts';
+import type { MemberId } from './entry.ts';
+import type { NodeRank } from './pacing.ts';
 
 /**
  * How a leader sends to one member.

@@ -1,6 +1,6 @@
-import { bugPlanted } from '../../base/mutations.js';
-import type { Configuration } from './configuration.js';
-import type { MemberId } from './entry.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Configuration } from './configuration.ts';
+import type { MemberId } from './entry.ts';
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 

@@ -1,8 +1,8 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { Fifo } from '../../base/fifo.js';
-import { entryBytes, type Entry } from './entry.js';
-import { PackedEntries } from './packed-entries.js';
-import { TermRuns } from './term-runs.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { entryBytes, type Entry } from './entry.ts';
+import { PackedEntries } from './packed-entries.ts';
+import { TermRuns } from './term-runs.ts';
 
 /** A run of entries with one term. It begins after the previous run, or after the base. */
 export interface TermRun {

@@ -4,24 +4,24 @@
 // messages and ticks into a `Ready` value. The host does all I/O, so the simulator can replay any
 // run.
 
-import { AssertionFailure } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import { Candidate } from './candidate.js';
-import type { ConfigChange, Configuration } from './configuration.js';
-import { Core, type Transitions } from './core.js';
-import { NO_MEMBER, type Entry, type MemberId } from './entry.js';
-import { Follower } from './follower.js';
-import { Leader } from './leader.js';
-import type { ConfigurationAt } from './membership.js';
-import type { Message } from './message.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { Candidate } from './candidate.ts';
+import type { ConfigChange, Configuration } from './configuration.ts';
+import { Core, type Transitions } from './core.ts';
+import { NO_MEMBER, type Entry, type MemberId } from './entry.ts';
+import { Follower } from './follower.ts';
+import { Leader } from './leader.ts';
+import type { ConfigurationAt } from './membership.ts';
+import type { Message } from './message.ts';
 import {
   DEFAULT_RAFT_OPTIONS,
   type HardState,
   type RaftEnvironment,
   type RaftOptions,
   type RaftStart,
-} from './options.js';
+} from './options.ts';
 import type {
   ConfigProposal,
   ConfigRefusal,
@@ -30,9 +30,9 @@ import type {
   RoleName,
   SoftState,
   TransferRefusal,
-} from './ready.js';
-import type { ProgressState } from './progress.js';
-import { answerVote } from './voting.js';
+} from './ready.ts';
+import type { ProgressState } from './progress.ts';
+import { answerVote } from './voting.ts';
 
 /** What a leader knows of another member. */
 export interface MemberProgress {

@@ -1,6 +1,6 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { Fifo } from '../../base/fifo.js';
-import type { MemberId } from './entry.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { Fifo } from '../../base/fifo.ts';
+import type { MemberId } from './entry.ts';
 
 export interface WaitingRead {
   /** The round that must be confirmed. 0 if the asking member and the leader are a quorum. */

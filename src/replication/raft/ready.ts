@@ -1,6 +1,6 @@
-import type { Entry, MemberId } from './entry.js';
-import type { Message, SnapshotMeta } from './message.js';
-import type { HardState } from './options.js';
+import type { Entry, MemberId } from './entry.ts';
+import type { Message, SnapshotMeta } from './message.ts';
+import type { HardState } from './options.ts';
 
 export type RoleName = 'follower' | 'pre_candidate' | 'candidate' | 'leader';
 

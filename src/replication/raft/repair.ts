@@ -1,7 +1,7 @@
-import { bugPlanted } from '../../base/mutations.js';
-import type { Entry } from './entry.js';
-import type { RepairReply } from './message.js';
-import type { RaftStart } from './options.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Entry } from './entry.ts';
+import type { RepairReply } from './message.ts';
+import type { RaftStart } from './options.ts';
 
 /**
  * A member whose disk lost entries that it may have acknowledged (rule damaged-is-not-absent).

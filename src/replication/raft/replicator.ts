@@ -1,11 +1,11 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Core } from './core.js';
-import { entryBytes, type Entry, type MemberId } from './entry.js';
-import type { AppendReject } from './message.js';
-import { Progress } from './progress.js';
-import { UNKNOWN_TERM } from './term-runs.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Core } from './core.ts';
+import { entryBytes, type Entry, type MemberId } from './entry.ts';
+import type { AppendReject } from './message.ts';
+import { Progress } from './progress.ts';
+import { UNKNOWN_TERM } from './term-runs.ts';
 
 /** The longest wait before a refused snapshot is sent again, in election timeouts: 30 s. */
 const MAX_TIMEOUTS = 30;

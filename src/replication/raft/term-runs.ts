@@ -1,4 +1,4 @@
-import { AssertionFailure } from '../../base/assert.js';
+import { AssertionFailure } from '../../base/assert.ts';
 
 /** Returned instead of a term for an index outside of the log. */
 export const UNKNOWN_TERM = -1;

@@ -1,9 +1,9 @@
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import type { Core } from './core.js';
-import { NO_MEMBER } from './entry.js';
-import { offerTail } from './log-tail.js';
-import type { VoteMessage } from './message.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import type { Core } from './core.ts';
+import { NO_MEMBER } from './entry.ts';
+import { offerTail } from './log-tail.ts';
+import type { VoteMessage } from './message.ts';
 
 /**
  * Answers a vote or pre-vote request in any role. Before that, `Raft.step` has entered the term of

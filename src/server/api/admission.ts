@@ -4,19 +4,19 @@
 // its line in the audit log and the slow request log. A protocol only finds the token and the address. Rights to keys
 // are checked by the service that a user gets (access/guarded-service.ts).
 
-import type { Authenticator } from '../../database/access/authenticator.js';
-import type { Identity } from '../../database/access/identity.js';
-import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/access/rate-limits.js';
-import type { Service } from '../../database/service/service.js';
-import type { ClusterRight } from '../../base/roles.js';
-import { CairnError } from '../../base/errors.js';
-import type { Principal } from '../../base/principal.js';
-import type { Certified } from '../../ports/network.js';
-import type { AuditLog } from '../observability/audit-log.js';
-import type { LoadProfiler } from '../observability/load-profiler.js';
-import { RequestDetails } from '../observability/request-details.js';
-import { FIELD_NAMES, type RequestOutcome, type RequestSeries } from '../observability/request-metrics.js';
-import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../observability/slow-requests.js';
+import type { Authenticator } from '../../database/access/authenticator.ts';
+import type { Identity } from '../../database/access/identity.ts';
+import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/access/rate-limits.ts';
+import type { Service } from '../../database/service/service.ts';
+import type { ClusterRight } from '../../base/roles.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { Principal } from '../../base/principal.ts';
+import type { Certified } from '../../ports/network.ts';
+import type { AuditLog } from '../observability/audit-log.ts';
+import type { LoadProfiler } from '../observability/load-profiler.ts';
+import { RequestDetails } from '../observability/request-details.ts';
+import { FIELD_NAMES, type RequestOutcome, type RequestSeries } from '../observability/request-metrics.ts';
+import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../observability/slow-requests.ts';
 
 /**
  * Who may make a call while authentication is on. With `keys`, the user's service checks the right

@@ -1,10 +1,10 @@
 // A body takes memory from the budget as its bytes arrive, so a declared length alone costs nothing. When the budget is
 // exhausted, the body waits with its socket paused (rule busy-nodes-queue).
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import type { FrameBudget } from '../../encoding/codec/frame.js';
-import type { Clock } from '../../ports/clock.js';
-import { MAX_MEMORY_WAIT_MS, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import type { FrameBudget } from '../../encoding/codec/frame.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { MAX_MEMORY_WAIT_MS, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.ts';
 
 const NO_ROOM = new CairnError('overloaded', 'the node has no memory for this request at the moment; retry');
 

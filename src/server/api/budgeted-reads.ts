@@ -1,14 +1,14 @@
 // How gets, read-only transactions and scans use the memory budget (ports/response-memory.ts), in all protocols.
 
-import { CairnError } from '../../base/errors.js';
-import type { Answer, Done, Outcome, Txn } from '../../database/commands/command.js';
-import { MAX_READ_BYTES } from '../../database/commands/effort.js';
-import { TXN_SPEC } from '../../database/commands/txn.js';
-import type { TakeItem, TriedGet } from '../../database/reads/scan.js';
-import type { Service } from '../../database/service/service.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
-import { withResponseMemory, type Recipient, type ResponseMemory } from '../../ports/response-memory.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Answer, Done, Outcome, Txn } from '../../database/commands/command.ts';
+import { MAX_READ_BYTES } from '../../database/commands/effort.ts';
+import { TXN_SPEC } from '../../database/commands/txn.ts';
+import type { TakeItem, TriedGet } from '../../database/reads/scan.ts';
+import type { Service } from '../../database/service/service.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.ts';
+import { withResponseMemory, type Recipient, type ResponseMemory } from '../../ports/response-memory.ts';
 
 /** Passes the outcome of `tryGet` on, unless it has found a large value that has to wait for memory. */
 export function withinBudget(outcome: TriedGet, service: Service, memory: MemoryBudget): TriedGet {

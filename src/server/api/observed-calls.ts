@@ -1,5 +1,5 @@
-import type { Service } from '../../database/service/service.js';
-import type { RequestDetails } from '../observability/request-details.js';
+import type { Service } from '../../database/service/service.ts';
+import type { RequestDetails } from '../observability/request-details.ts';
 
 export type StepCalls = Pick<Service, 'partitionCount' | 'get' | 'openScan' | 'query' | 'write'>;
 

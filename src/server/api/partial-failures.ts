@@ -2,9 +2,9 @@
 // success. The request counters keep the status that the client got, so such *partial failures* have a counter of their
 // own. It counts only what the operator must fix, because the error alerts include all of it.
 
-import { CairnError, SlowClientError, type ErrorCode } from '../../base/errors.js';
-import type { RequestSeries } from '../observability/request-metrics.js';
-import { knownCode, statusOf } from './problem.js';
+import { CairnError, SlowClientError, type ErrorCode } from '../../base/errors.ts';
+import type { RequestSeries } from '../observability/request-metrics.ts';
+import { knownCode, statusOf } from './problem.ts';
 
 /** These codes have a 5xx status, but are caused by a planned restart, a split, or the client. */
 const HARMLESS_CODES: ReadonlySet<ErrorCode> = new Set(['shutting_down', 'protocol_error', 'not_implemented']);

@@ -1,5 +1,5 @@
-import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.js';
-import { OK, type RequestOutcome } from '../observability/request-metrics.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.ts';
+import { OK, type RequestOutcome } from '../observability/request-metrics.ts';
 
 interface ProblemKind {
   readonly status: number;

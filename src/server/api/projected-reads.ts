@@ -1,13 +1,13 @@
 // `fields` of gets, ranges and watches, in HTTP and the binary protocol. The node that the client talks to reads whole
 // values and reduces them, so other nodes need not know of the fields.
 
-import type { Scan } from '../../database/reads/scan.js';
-import type { StoredVersion } from '../../encoding/codec/versions.js';
-import type { Path } from '../../encoding/json/filter/path.js';
-import { parseReadFields } from '../../encoding/json/query/parse-request.js';
-import { splitFields } from '../../encoding/json/query/split-fields.js';
-import { Projection } from '../../encoding/json/query/projection.js';
-import type { Query } from './http/request/query.js';
+import type { Scan } from '../../database/reads/scan.ts';
+import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import type { Path } from '../../encoding/json/filter/path.ts';
+import { parseReadFields } from '../../encoding/json/query/parse-request.ts';
+import { splitFields } from '../../encoding/json/query/split-fields.ts';
+import { Projection } from '../../encoding/json/query/projection.ts';
+import type { Query } from './http/request/query.ts';
 
 /** Reads `?fields=`. Returns undefined for whole values. Throws `invalid_query` or `too_large`. */
 export function fieldsParameter(query: Query, keysOnly = false): readonly Path[] | undefined {

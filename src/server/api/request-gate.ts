@@ -5,12 +5,12 @@
 // neither a slow upload nor a slow reader delays a split. A stream does not count either: it ends when the node closes,
 // and its client resumes.
 
-import { CairnError } from '../../base/errors.js';
-import type { RequestHold } from '../../database/splits/participant.js';
-import { REQUEST_OVERHEAD_BYTES } from '../../ports/admission-queue.js';
-import type { Clock } from '../../ports/clock.js';
-import { Slice } from '../../ports/slice.js';
-import { QueuePool, type QueueQuota } from '../../ports/queue-pool.js';
+import { CairnError } from '../../base/errors.ts';
+import type { RequestHold } from '../../database/splits/participant.ts';
+import { REQUEST_OVERHEAD_BYTES } from '../../ports/admission-queue.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { Slice } from '../../ports/slice.ts';
+import { QueuePool, type QueueQuota } from '../../ports/queue-pool.ts';
 
 const DRAIN_POLL_MS = 2;
 

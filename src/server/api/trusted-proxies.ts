@@ -1,9 +1,9 @@
 // A proxy appends its client's address to X-Forwarded-For, but any client can send that header too. So a node reads the
 // header from the right, and only as long as the sender is a proxy that the operator has named.
 
-import type { HttpRequest } from '../../ports/http.js';
-import { addressBytesOf, isInNetwork, parseNetwork, type Network } from '../../base/ip-networks.js';
-import { ipAddressText } from './client-address.js';
+import type { HttpRequest } from '../../ports/http.ts';
+import { addressBytesOf, isInNetwork, parseNetwork, type Network } from '../../base/ip-networks.ts';
+import { ipAddressText } from './client-address.ts';
 
 export class TrustedProxies {
   readonly #networks: readonly Network[];

@@ -1,5 +1,5 @@
-import { bufferPool, POISON } from '../../base/pooled-buffer.js';
-import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
+import { bufferPool, POISON } from '../../base/pooled-buffer.ts';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
 
 const FIRST_BYTES = 16 << 10;
 /** A full page ends a little behind 256 KiB. With less, each one would grow and shrink its writer. */

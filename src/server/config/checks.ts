@@ -1,10 +1,10 @@
 // Checks of options against each other. Above all, a node that other machines can reach must have
 // TLS or be told `--insecure`.
 
-import { CairnError } from '../../base/errors.js';
-import { hostName, isLoopback } from '../../base/host-name.js';
-import { checkMirror } from './mirror.js';
-import { OPTIONS, type Config } from './options.js';
+import { CairnError } from '../../base/errors.ts';
+import { hostName, isLoopback } from '../../base/host-name.ts';
+import { checkMirror } from './mirror.ts';
+import { OPTIONS, type Config } from './options.ts';
 
 /** Throws CairnError 'configuration' for options that contradict or need each other. */
 export function checkConfig(config: Config): void {

@@ -5,10 +5,10 @@
  */
 import { createRequire } from 'node:module';
 import { homedir } from 'node:os';
-import { CairnError } from '../../base/errors.js';
-import { decodeAsciiFormat, decodeUserText, NotTextError, readUserBytes } from '../../platform/disk/user-text.js';
-import type { OptionDefinition } from './option-definition.js';
-import { inSetting, isMapping, readPluginSettings, type PluginSettings } from './plugins.js';
+import { CairnError } from '../../base/errors.ts';
+import { decodeAsciiFormat, decodeUserText, NotTextError, readUserBytes } from '../../platform/disk/user-text.ts';
+import type { OptionDefinition } from './option-definition.ts';
+import { inSetting, isMapping, readPluginSettings, type PluginSettings } from './plugins.ts';
 
 /** The text of each option as its flag would have it, by the name of the flag. */
 export type FileValues = Readonly<Record<string, string>>;

@@ -5,14 +5,14 @@
  * with a warning.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 import {
   acceptsPartitionsOption,
   IDENTITY_FILE,
   type NodeIdentity,
-} from '../../replication/cluster/members/node-identity.js';
-import type { OptionDefinition } from './option-definition.js';
-import type { ConfigFile, FileValues } from './config-file.js';
+} from '../../replication/cluster/members/node-identity.ts';
+import type { OptionDefinition } from './option-definition.ts';
+import type { ConfigFile, FileValues } from './config-file.ts';
 
 export interface Surroundings {
   readonly path: string;

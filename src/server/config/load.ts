@@ -1,13 +1,13 @@
 // Makes a `Config` from its sources. A flag overrides an environment variable, which overrides the
 // configuration file, which overrides the default.
 
-import { CairnError } from '../../base/errors.js';
-import { checkConfig } from './checks.js';
-import { readConfigFile, type ConfigFile, type FileValues } from './config-file.js';
-import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.js';
-import { chooseReading } from './earlier-reading.js';
-import { EDGE_SIZES, edgePartitions, isEdge } from './mirror.js';
-import type { OptionDefinition } from './option-definition.js';
+import { CairnError } from '../../base/errors.ts';
+import { checkConfig } from './checks.ts';
+import { readConfigFile, type ConfigFile, type FileValues } from './config-file.ts';
+import { defaultSizes, LARGE_MACHINE, type Machine } from './default-sizes.ts';
+import { chooseReading } from './earlier-reading.ts';
+import { EDGE_SIZES, edgePartitions, isEdge } from './mirror.ts';
+import type { OptionDefinition } from './option-definition.ts';
 import {
   environmentName,
   isNearMiss,
@@ -17,10 +17,10 @@ import {
   readEnvironment,
   type Environment,
   type ReadEnvironment,
-} from './option-names.js';
-import { OPTIONS, type Config, type OptionName } from './options.js';
-import { originWarning } from './parsers.js';
-import { namesPlugin, parsePlugins, type PluginSettings } from './plugins.js';
+} from './option-names.ts';
+import { OPTIONS, type Config, type OptionName } from './options.ts';
+import { originWarning } from './parsers.ts';
+import { namesPlugin, parsePlugins, type PluginSettings } from './plugins.ts';
 
 const OPTION_NAMES = Object.keys(OPTIONS) as OptionName[];
 

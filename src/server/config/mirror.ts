@@ -1,13 +1,13 @@
 // The options that make a node a mirror: their parsers, their checks against each other, and the
 // defaults of an edge, which is meant to be small.
 
-import { commaList } from '../../base/comma-list.js';
-import { CairnError } from '../../base/errors.js';
-import { plainTokenProblem } from '../../base/plain-token.js';
-import { parseAddresses } from '../../replication/cluster/members/members.js';
-import type { PeerAddress } from '../../replication/peers/handshake.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import { storedIdentity } from './earlier-reading.js';
+import { commaList } from '../../base/comma-list.ts';
+import { CairnError } from '../../base/errors.ts';
+import { plainTokenProblem } from '../../base/plain-token.ts';
+import { parseAddresses } from '../../replication/cluster/members/members.ts';
+import type { PeerAddress } from '../../replication/peers/handshake.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import { storedIdentity } from './earlier-reading.ts';
 
 const MAX_MIRROR_PREFIXES = 100;
 const MEBIBYTE = 1 << 20;

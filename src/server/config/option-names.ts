@@ -1,4 +1,4 @@
-import type { OptionDefinition } from './option-definition.js';
+import type { OptionDefinition } from './option-definition.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

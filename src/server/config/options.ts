@@ -1,11 +1,11 @@
 // Every option of `cairn serve` is one entry of `OPTIONS`. The flags, the environment variables,
 // the keys of a configuration file, `--help` and the type `Config` all follow from this table.
 
-import { RateLimit } from '../../database/access/rate-limits.js';
-import { commaList } from '../../base/comma-list.js';
-import { parseAddresses, parseMembers } from '../../replication/cluster/members/members.js';
-import { parseMirrorPrefixes, parseSourceAddresses } from './mirror.js';
-import type { OptionDefinition } from './option-definition.js';
+import { RateLimit } from '../../database/access/rate-limits.ts';
+import { commaList } from '../../base/comma-list.ts';
+import { parseAddresses, parseMembers } from '../../replication/cluster/members/members.ts';
+import { parseMirrorPrefixes, parseSourceAddresses } from './mirror.ts';
+import type { OptionDefinition } from './option-definition.ts';
 import {
   absolutePath,
   anyText,
@@ -23,8 +23,8 @@ import {
   port,
   trueOrFalse,
   normalOrigin,
-} from './parsers.js';
-import { parsePlugins } from './plugins.js';
+} from './parsers.ts';
+import { parsePlugins } from './plugins.ts';
 
 /** TLS between nodes. `optional` accepts both, while the nodes of a running cluster change over. */
 const PEER_TLS = ['off', 'optional', 'required'] as const;

@@ -3,11 +3,11 @@
 
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
-import { commaList } from '../../base/comma-list.js';
-import { hostName } from '../../base/host-name.js';
-import { parseNetwork } from '../../base/ip-networks.js';
-import { parseAllowed } from '../../base/sink-address.js';
-import { parseDuration, type DurationUnit } from '../../base/times.js';
+import { commaList } from '../../base/comma-list.ts';
+import { hostName } from '../../base/host-name.ts';
+import { parseNetwork } from '../../base/ip-networks.ts';
+import { parseAllowed } from '../../base/sink-address.ts';
+import { parseDuration, type DurationUnit } from '../../base/times.ts';
 
 const MEBIBYTE = 1 << 20;
 

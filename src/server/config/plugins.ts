@@ -3,10 +3,10 @@
 // only the file can have `options`.
 
 import { homedir } from 'node:os';
-import { commaList } from '../../base/comma-list.js';
-import type { PluginDefinition } from '../../ports/plugins.js';
-import { nearestOption } from './option-names.js';
-import { absolutePath, integerIn } from './parsers.js';
+import { commaList } from '../../base/comma-list.ts';
+import type { PluginDefinition } from '../../ports/plugins.ts';
+import { nearestOption } from './option-names.ts';
+import { absolutePath, integerIn } from './parsers.ts';
 
 const MAX_PLUGINS = 32;
 const DEFAULT_MEMORY_MB = 256;

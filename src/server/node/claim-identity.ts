@@ -1,16 +1,16 @@
 import { createHash } from 'node:crypto';
-import { CairnError, CorruptionError } from '../../base/errors.js';
-import { HIGHEST_VERSION } from '../../base/versions.js';
-import type { KeyList } from '../../encoding/codec/encryption-keys.js';
-import type { PeerAddress } from '../../replication/peers/handshake.js';
-import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.js';
-import { withAutomaticCount } from '../../replication/cluster/members/founding-count.js';
+import { CairnError, CorruptionError } from '../../base/errors.ts';
+import { HIGHEST_VERSION } from '../../base/versions.ts';
+import type { KeyList } from '../../encoding/codec/encryption-keys.ts';
+import type { PeerAddress } from '../../replication/peers/handshake.ts';
+import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.ts';
+import { withAutomaticCount } from '../../replication/cluster/members/founding-count.ts';
 import {
   joinCluster,
   JoinNotAccepted,
   type JoinClusterOptions,
-} from '../../replication/cluster/members/join-cluster.js';
-import type { Member } from '../../replication/cluster/members/members.js';
+} from '../../replication/cluster/members/join-cluster.ts';
+import type { Member } from '../../replication/cluster/members/members.ts';
 import {
   createIdentity,
   DEFAULT_REPLICATION_FACTOR,
@@ -21,12 +21,12 @@ import {
   type Contact,
   type IdentityOptions,
   type NodeIdentity,
-} from '../../replication/cluster/members/node-identity.js';
-import type { MirrorFrom } from '../../streams/mirror/link.js';
-import type { SyncDisk } from '../../ports/disk.js';
-import { withRemedy } from './damage-remedy.js';
-import { refuseMissingKeys } from './keys-in-use.js';
-import { refuseOldDirectory } from './upgrade-data.js';
+} from '../../replication/cluster/members/node-identity.ts';
+import type { MirrorFrom } from '../../streams/mirror/link.ts';
+import type { SyncDisk } from '../../ports/disk.ts';
+import { withRemedy } from './damage-remedy.ts';
+import { refuseMissingKeys } from './keys-in-use.ts';
+import { refuseOldDirectory } from './upgrade-data.ts';
 
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {

@@ -1,4 +1,4 @@
-import { CorruptionError } from '../../base/errors.js';
+import { CorruptionError } from '../../base/errors.ts';
 
 /** Adds the way out to damage that keeps a node from starting. Other errors are returned as they are. */
 export function withRemedy(error: unknown, dataDir: string, mayHaveReplicas = true): unknown {

@@ -1,19 +1,19 @@
 // Each node knows its own load, slow requests and disk. The node that an operator calls collects them from the others,
 // and hides the names that the operator may not see.
 
-import type { DiskUsageJson, SlowRequestJson } from '../../base/diagnosis-json.js';
-import { CairnError } from '../../base/errors.js';
-import { prefixRange } from '../../base/key-ranges.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Clock } from '../../ports/clock.js';
-import { DiskError } from '../../ports/disk.js';
-import { jsonCodec, NOTHING, type Rpc } from '../../replication/peers/rpc.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { DiagnosisCalls, LoadRequest } from '../api/operations/management/calls.js';
-import type { LoadProfiler, NodeLoad } from '../observability/load-profiler.js';
-import type { RecentSlowRequests } from '../observability/slow-requests.js';
-import { diskUsageOf } from './disk-usage.js';
-import type { Node } from './node.js';
+import type { DiskUsageJson, SlowRequestJson } from '../../base/diagnosis-json.ts';
+import { CairnError } from '../../base/errors.ts';
+import { prefixRange } from '../../base/key-ranges.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { DiskError } from '../../ports/disk.ts';
+import { jsonCodec, NOTHING, type Rpc } from '../../replication/peers/rpc.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { DiagnosisCalls, LoadRequest } from '../api/operations/management/calls.ts';
+import type { LoadProfiler, NodeLoad } from '../observability/load-profiler.ts';
+import type { RecentSlowRequests } from '../observability/slow-requests.ts';
+import { diskUsageOf } from './disk-usage.ts';
+import type { Node } from './node.ts';
 
 const LOAD: Rpc<LoadRequest, NodeLoad> = {
   number: peerWire.Rpc.LOAD,

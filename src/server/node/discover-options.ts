@@ -1,6 +1,6 @@
-import { discoverCluster } from '../../replication/cluster/members/discovery.js';
-import { clusterIdOf, readCheckedIdentity } from './claim-identity.js';
-import type { NodeOptions } from './node-options.js';
+import { discoverCluster } from '../../replication/cluster/members/discovery.ts';
+import { clusterIdOf, readCheckedIdentity } from './claim-identity.ts';
+import type { NodeOptions } from './node-options.ts';
 
 /** Translates `--discover` into the `--cluster` or `--join` that the data directory needs. A member needs neither. */
 export async function withDiscovered(given: NodeOptions): Promise<NodeOptions> {

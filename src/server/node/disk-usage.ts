@@ -1,9 +1,9 @@
 // Says what a node's disk holds beside live data. The indexes of the tables give the size of each namespace. Old and
 // live versions share their blocks, so a sample estimates the history.
 
-import type { DiskUsageJson } from '../../base/diagnosis-json.js';
-import { xxHash32 } from '../../base/hash.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
+import type { DiskUsageJson } from '../../base/diagnosis-json.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
 import {
   EXPIRIES,
   INDEXES,
@@ -14,10 +14,10 @@ import {
   RETRIES,
   SPACE_BYTES,
   USER_DATA,
-} from '../../storage/lsm/row-key.js';
-import { Slice } from '../../ports/slice.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Node } from './node.js';
+} from '../../storage/lsm/row-key.ts';
+import { Slice } from '../../ports/slice.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Node } from './node.ts';
 
 type StoredNode = Pick<Node, 'engine' | 'host' | 'log' | 'identity'>;
 export type TableContent = 'values' | 'indexes' | 'remembered_responses' | 'other';

@@ -10,9 +10,9 @@
  * Each replica does this for itself, leader or not. None of the three causes another write, so the node
  * comes to rest (rule idle-nodes-come-to-rest).
  */
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
 
 export const GARBAGE_INTERVAL_MS = 10_000;
 /**

@@ -8,21 +8,21 @@
  * gone for good (rule no-plain-byte-stays). It stores no progress. Each file names its key, so a start
  * finds what is left, also after a crash or with yet another first key.
  */
-import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
-import type { Logger } from '../../base/logger.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { every } from '../../replication/cluster/jobs.js';
-import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import { isTransient } from '../../storage/engine/retry.js';
-import type { LogRelease } from '../../replication/groups/log-release.js';
-import type { Log } from '../../storage/log/log.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { isOutOfSpace, type Disk } from '../../ports/disk.js';
-import type { EncryptionStatus } from '../../base/encryption-status.js';
-import { STORAGE_DIRECTORIES } from './claim-identity.js';
-import { keepOnlyKey, keysInUse } from './keys-in-use.js';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { every } from '../../replication/cluster/jobs.ts';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import { isTransient } from '../../storage/engine/retry.ts';
+import type { LogRelease } from '../../replication/groups/log-release.ts';
+import type { Log } from '../../storage/log/log.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { isOutOfSpace, type Disk } from '../../ports/disk.ts';
+import type { EncryptionStatus } from '../../base/encryption-status.ts';
+import { STORAGE_DIRECTORIES } from './claim-identity.ts';
+import { keepOnlyKey, keysInUse } from './keys-in-use.ts';
 
 export const ROTATION_INTERVAL_MS = 1000;
 

@@ -4,18 +4,18 @@
  * any crash the list alone tells whether a start has all the keys that it needs, and the start can be
  * refused before it touches a file (rule wrong-key-is-not-damage).
  */
-import { CairnError, CorruptionError } from '../../base/errors.js';
-import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.js';
-import { bugPlanted } from '../../base/mutations.js';
+import { CairnError, CorruptionError } from '../../base/errors.ts';
+import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.ts';
+import { bugPlanted } from '../../base/mutations.ts';
 import {
   changeIdentity,
   IDENTITY_FILE,
   writeIdentity,
   type NodeIdentity,
-} from '../../replication/cluster/members/node-identity.js';
-import { NO_KEYS, type KeyList } from '../../encoding/codec/encryption-keys.js';
-import { missingKeys } from '../../encoding/codec/keyring.js';
-import { isOutOfSpace, type SyncDisk } from '../../ports/disk.js';
+} from '../../replication/cluster/members/node-identity.ts';
+import { NO_KEYS, type KeyList } from '../../encoding/codec/encryption-keys.ts';
+import { missingKeys } from '../../encoding/codec/keyring.ts';
+import { isOutOfSpace, type SyncDisk } from '../../ports/disk.ts';
 
 /** Returns the listed keys. They include PLAIN if a file may be unencrypted. */
 export function keysInUse(dataDir: string, { keysInUse: names, logId }: NodeIdentity): KeyId[] {

@@ -6,26 +6,26 @@
 // stops the node, unless its new cluster is in use by then. Writes that the node or its plugins make by themselves do
 // not count as use.
 
-import { CairnError } from '../../base/errors.js';
-import { LOWEST_VERSION } from '../../base/versions.js';
-import { AUTH_CONFIG } from '../../database/access/auth-config.js';
-import { SCHEMA_SET } from '../../database/schemas/schema-set.js';
-import { sleep } from '../../ports/backoff.js';
-import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
-import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
-import { addressText } from '../../replication/cluster/members/members.js';
-import type { Membership } from '../../replication/cluster/members/membership.js';
-import { IDENTITY_FILE } from '../../replication/cluster/members/node-identity.js';
-import type { Settings } from '../../replication/cluster/settings.js';
-import type { PeerAddress } from '../../replication/peers/handshake.js';
-import { respondWithHello, type PeerHello } from '../../replication/peers/hello-exchange.js';
-import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
-import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.js';
-import { BACKUP_PLAN } from '../../streams/backup/plan.js';
-import { FEED_DEFINITIONS } from '../../streams/feeds/definition.js';
-import type { RequestSeries } from '../observability/request-metrics.js';
-import type { LocalNode } from './local-node.js';
-import type { NodeOptions } from './node-options.js';
+import { CairnError } from '../../base/errors.ts';
+import { LOWEST_VERSION } from '../../base/versions.ts';
+import { AUTH_CONFIG } from '../../database/access/auth-config.ts';
+import { SCHEMA_SET } from '../../database/schemas/schema-set.ts';
+import { sleep } from '../../ports/backoff.ts';
+import { readFileSync, replaceFileSync } from '../../ports/file-io.ts';
+import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.ts';
+import { addressText } from '../../replication/cluster/members/members.ts';
+import type { Membership } from '../../replication/cluster/members/membership.ts';
+import { IDENTITY_FILE } from '../../replication/cluster/members/node-identity.ts';
+import type { Settings } from '../../replication/cluster/settings.ts';
+import type { PeerAddress } from '../../replication/peers/handshake.ts';
+import { respondWithHello, type PeerHello } from '../../replication/peers/hello-exchange.ts';
+import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.ts';
+import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.ts';
+import { BACKUP_PLAN } from '../../streams/backup/plan.ts';
+import { FEED_DEFINITIONS } from '../../streams/feeds/definition.ts';
+import type { RequestSeries } from '../observability/request-metrics.ts';
+import type { LocalNode } from './local-node.ts';
+import type { NodeOptions } from './node-options.ts';
 
 /** Holds the error. The peers stop calling once the member is removed, and its service may restart it after that. */
 const NOTE_FILE = 'lost-disk.txt';

@@ -8,15 +8,15 @@
 // The account assumes the default sizes, three nodes and one plugin. It omits what grows with the number of keys
 // (the indexes and filters of tables, and the objects of a sort) or of clients (connections and watches).
 
-import { MAX_RANGE_RESPONSE_BYTES, maxRangeMemoryBytes } from '../../database/etcd/range-output.js';
-import { MAX_CHECKED_BYTES } from '../../database/schemas/long-checks.js';
-import { MAX_SESSION_CACHE_BYTES } from '../../database/writes/idempotency/sessions.js';
-import { queuedRequestBytes } from '../../ports/memory-budget.js';
-import { GUARANTEED_BYTES, MAX_QUEUED_BYTES } from '../../ports/queue-pool.js';
-import { MAX_BACKLOG_BYTES } from '../../replication/groups/group-host.js';
-import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
-import { bufferBytes, defaultSizes, memoryBudgetBytes, neededBytes, type Machine } from '../config/default-sizes.js';
-import { MAX_ENTRY_BYTES, MAX_UNCOMMITTED_BYTES } from './local-node.js';
+import { MAX_RANGE_RESPONSE_BYTES, maxRangeMemoryBytes } from '../../database/etcd/range-output.ts';
+import { MAX_CHECKED_BYTES } from '../../database/schemas/long-checks.ts';
+import { MAX_SESSION_CACHE_BYTES } from '../../database/writes/idempotency/sessions.ts';
+import { queuedRequestBytes } from '../../ports/memory-budget.ts';
+import { GUARANTEED_BYTES, MAX_QUEUED_BYTES } from '../../ports/queue-pool.ts';
+import { MAX_BACKLOG_BYTES } from '../../replication/groups/group-host.ts';
+import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.ts';
+import { bufferBytes, defaultSizes, memoryBudgetBytes, neededBytes, type Machine } from '../config/default-sizes.ts';
+import { MAX_ENTRY_BYTES, MAX_UNCOMMITTED_BYTES } from './local-node.ts';
 
 const POOLED_BYTES_OF_QUEUE = MAX_QUEUED_BYTES - GUARANTEED_BYTES;
 /** Three queues can count the same request, such as forwarded calls, the coordinator and patches. */

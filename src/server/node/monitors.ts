@@ -1,12 +1,12 @@
 // Logs the beginning and the end of two kinds of outage: partitions without a leader, and rejected writes. Also
 // warns about tokens that expire soon.
 
-import type { CairnError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { DAY_MS } from '../../database/access/auth-config.js';
-import type { TokensInUse } from '../../database/access/tokens-in-use.js';
-import type { Clock } from '../../ports/clock.js';
-import { every } from '../../replication/cluster/jobs.js';
+import type { CairnError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { DAY_MS } from '../../database/access/auth-config.ts';
+import type { TokensInUse } from '../../database/access/tokens-in-use.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { every } from '../../replication/cluster/jobs.ts';
 
 const POLL_INTERVAL_MS = 500;
 const TOKEN_INTERVAL_MS = 4000;

@@ -1,12 +1,12 @@
-import { WITHOUT_KEYS } from '../api/management/encryption-progress.js';
-import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
-import type { LeaderCache, HeardReport } from '../../replication/cluster/members/leader-cache.js';
-import type { PeerTransport } from '../../replication/peers/transport.js';
-import type { LocalNode } from './local-node.js';
-import type { ClusterHealth } from '../../replication/groups/health/cluster-health.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { NodeStatus } from '../../database/service/service.js';
-import type { IntegrityJson } from '../../base/integrity-json.js';
+import { WITHOUT_KEYS } from '../api/management/encryption-progress.ts';
+import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.ts';
+import type { LeaderCache, HeardReport } from '../../replication/cluster/members/leader-cache.ts';
+import type { PeerTransport } from '../../replication/peers/transport.ts';
+import type { LocalNode } from './local-node.ts';
+import type { ClusterHealth } from '../../replication/groups/health/cluster-health.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { NodeStatus } from '../../database/service/service.ts';
+import type { IntegrityJson } from '../../base/integrity-json.ts';
 
 interface StatusSources extends Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary' | 'dataDir' | 'peers'> {
   readonly node: LocalNode;

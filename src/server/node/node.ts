@@ -1,33 +1,33 @@
 // This file assembles a node from ports that are real (main.ts) or simulated. It opens the data, builds one context,
 // and opens the layers of features with that context (layers.ts). The peer port opens last, so no request reaches a node
 // that is only partly open.
-import { withBackupKey } from '../../streams/backup/backup-keys.js';
-import { CairnError } from '../../base/errors.js';
-import { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
-import { partitionMap } from '../../replication/cluster/partition-map.js';
-import { Settings } from '../../replication/cluster/settings.js';
-import { NO_MEMBER } from '../../replication/raft/entry.js';
-import { MirrorView } from '../../database/reads/mirror-view.js';
-import { Splits } from '../../database/splits/splits.js';
-import { DEFAULT_SPLIT_TUNING } from '../../database/splits/tuning.js';
-import { campaignAfterSplit } from '../../replication/cluster/members/first-elections.js';
-import { foundingPartitionsOf } from '../../replication/cluster/members/node-identity.js';
-import { committedSplit } from '../../replication/cluster/members/prepared-split.js';
-import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
-import { claimIdentity, joinInsteadOfFounding } from './claim-identity.js';
-import { withRemedy } from './damage-remedy.js';
-import { withDiscovered } from './discover-options.js';
-import { enterFirstKey } from './keys-in-use.js';
-import { openClusterLayer, openServiceLayer, openStreamLayer, openWriteLayer } from './layers.js';
-import type { ClusterLayer, NodeContext, ServiceLayer, StreamLayer, WriteLayer } from './layers.js';
-import { hasLittleMemory, openLocalNode, type LocalNode } from './local-node.js';
-import { listenForFormerPeers, refuseNotedLoss, watchForFormerPeers } from './lost-disk.js';
-import type { NodeOptions } from './node-options.js';
-import { listen, openPeerLinks, ownAddress, type PeerLinks } from './peer-links.js';
-import { registerRpcs } from './register-rpcs.js';
-import { raiseDirectory } from './upgrade-data.js';
-import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-budget.js';
-import { QueuePool } from '../../ports/queue-pool.js';
+import { withBackupKey } from '../../streams/backup/backup-keys.ts';
+import { CairnError } from '../../base/errors.ts';
+import { LeaderCalls } from '../../replication/cluster/leader-rpc.ts';
+import { partitionMap } from '../../replication/cluster/partition-map.ts';
+import { Settings } from '../../replication/cluster/settings.ts';
+import { NO_MEMBER } from '../../replication/raft/entry.ts';
+import { MirrorView } from '../../database/reads/mirror-view.ts';
+import { Splits } from '../../database/splits/splits.ts';
+import { DEFAULT_SPLIT_TUNING } from '../../database/splits/tuning.ts';
+import { campaignAfterSplit } from '../../replication/cluster/members/first-elections.ts';
+import { foundingPartitionsOf } from '../../replication/cluster/members/node-identity.ts';
+import { committedSplit } from '../../replication/cluster/members/prepared-split.ts';
+import type { PreparedSplit } from '../../replication/cluster/members/split-state.ts';
+import { claimIdentity, joinInsteadOfFounding } from './claim-identity.ts';
+import { withRemedy } from './damage-remedy.ts';
+import { withDiscovered } from './discover-options.ts';
+import { enterFirstKey } from './keys-in-use.ts';
+import { openClusterLayer, openServiceLayer, openStreamLayer, openWriteLayer } from './layers.ts';
+import type { ClusterLayer, NodeContext, ServiceLayer, StreamLayer, WriteLayer } from './layers.ts';
+import { hasLittleMemory, openLocalNode, type LocalNode } from './local-node.ts';
+import { listenForFormerPeers, refuseNotedLoss, watchForFormerPeers } from './lost-disk.ts';
+import type { NodeOptions } from './node-options.ts';
+import { listen, openPeerLinks, ownAddress, type PeerLinks } from './peer-links.ts';
+import { registerRpcs } from './register-rpcs.ts';
+import { raiseDirectory } from './upgrade-data.ts';
+import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-budget.ts';
+import { QueuePool } from '../../ports/queue-pool.ts';
 
 type Layers = WriteLayer & ClusterLayer & ServiceLayer & StreamLayer;
 

@@ -1,11 +1,11 @@
 // Connects the parts of a node to its Prometheus metrics, and to the history that the console plots.
 
-import { offsetMsAt } from '../../base/clock-steps.js';
-import type { Logins } from '../../database/access/logins.js';
-import type { Clock } from '../../ports/clock.js';
-import type { PluginStatus } from '../../ports/plugins.js';
-import type { AuditLog } from '../observability/audit-log.js';
-import { MetricsHistory } from '../observability/metrics-history.js';
+import { offsetMsAt } from '../../base/clock-steps.ts';
+import type { Logins } from '../../database/access/logins.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PluginStatus } from '../../ports/plugins.ts';
+import type { AuditLog } from '../observability/audit-log.ts';
+import { MetricsHistory } from '../observability/metrics-history.ts';
 import {
   observeBackup,
   observeGroups,
@@ -19,26 +19,26 @@ import {
   observeTransactions,
   observeVersion,
   observeWatches,
-} from '../observability/cluster-metrics.js';
-import { observeFeeds } from '../observability/feed-metrics.js';
-import { observeBrokenLinks, observeIntegrity, observeSlowness } from '../observability/health-metrics.js';
-import { observeMirror } from '../observability/mirror-metrics.js';
-import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
-import type { Metrics } from '../observability/metrics.js';
-import { observePlugins } from '../observability/plugin-metrics.js';
+} from '../observability/cluster-metrics.ts';
+import { observeFeeds } from '../observability/feed-metrics.ts';
+import { observeBrokenLinks, observeIntegrity, observeSlowness } from '../observability/health-metrics.ts';
+import { observeMirror } from '../observability/mirror-metrics.ts';
+import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.ts';
+import type { Metrics } from '../observability/metrics.ts';
+import { observePlugins } from '../observability/plugin-metrics.ts';
 import {
   observeProcess,
   residentBytes,
   observeEncryption,
   type ObservedProcess,
-} from '../observability/process-metrics.js';
-import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
-import { observeMemoryBudget, observeQueues } from '../observability/queue-metrics.js';
-import { observeSplits } from '../observability/split-metrics.js';
-import { observeZones } from '../observability/zone-metrics.js';
-import { samplesBy } from '../observability/durations.js';
-import { tableBytesOf } from './disk-usage.js';
-import type { Node } from './node.js';
+} from '../observability/process-metrics.ts';
+import { observeIndexes, observeQueries } from '../observability/query-metrics.ts';
+import { observeMemoryBudget, observeQueues } from '../observability/queue-metrics.ts';
+import { observeSplits } from '../observability/split-metrics.ts';
+import { observeZones } from '../observability/zone-metrics.ts';
+import { samplesBy } from '../observability/durations.ts';
+import { tableBytesOf } from './disk-usage.ts';
+import type { Node } from './node.ts';
 
 export interface ObserveOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
   readonly clock: Clock;

@@ -1,21 +1,21 @@
-import type { Logger } from '../../base/logger.js';
-import { HIGHEST_VERSION } from '../../base/versions.js';
-import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
-import { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
-import { CopyGuard } from '../../replication/cluster/members/copies/copy-guard.js';
-import { KnownNodes } from '../../replication/cluster/members/known-nodes.js';
-import { LeaderCache } from '../../replication/cluster/members/leader-cache.js';
-import type { Membership } from '../../replication/cluster/members/membership.js';
-import type { Contact, NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { REPORT } from '../../replication/cluster/members/node-report.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { PeerAddress } from '../../replication/peers/handshake.js';
-import type { PeerHello } from '../../replication/peers/hello-exchange.js';
-import { PeerTransport } from '../../replication/peers/transport.js';
-import { NO_MEMBER } from '../../replication/raft/entry.js';
-import { contactsOf } from './claim-identity.js';
-import { maxBackOffMsAt } from './lost-disk.js';
-import type { NodeOptions } from './node-options.js';
+import type { Logger } from '../../base/logger.ts';
+import { HIGHEST_VERSION } from '../../base/versions.ts';
+import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.ts';
+import { ClusterVersion } from '../../replication/cluster/members/cluster-version.ts';
+import { CopyGuard } from '../../replication/cluster/members/copies/copy-guard.ts';
+import { KnownNodes } from '../../replication/cluster/members/known-nodes.ts';
+import { LeaderCache } from '../../replication/cluster/members/leader-cache.ts';
+import type { Membership } from '../../replication/cluster/members/membership.ts';
+import type { Contact, NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { REPORT } from '../../replication/cluster/members/node-report.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { PeerAddress } from '../../replication/peers/handshake.ts';
+import type { PeerHello } from '../../replication/peers/hello-exchange.ts';
+import { PeerTransport } from '../../replication/peers/transport.ts';
+import { NO_MEMBER } from '../../replication/raft/entry.ts';
+import { contactsOf } from './claim-identity.ts';
+import { maxBackOffMsAt } from './lost-disk.ts';
+import type { NodeOptions } from './node-options.ts';
 
 /**
  * The connections to the other nodes, and what this node knows of them before its data are open.

@@ -2,14 +2,14 @@
 // node on the same data directory. This class does that within the process, behind the ports for clients, whose
 // requests wait at the gate meanwhile (rule requests-wait-for-a-reopening).
 
-import type { Logger } from '../../base/logger.js';
-import type { RequestHold } from '../../database/splits/participant.js';
-import { sleep, succeedsWithin } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { RequestGate } from '../api/request-gate.js';
-import type { NodeOptions } from './node-options.js';
-import type { Node } from './node.js';
-import type { ClientListeners } from './serve-clients.js';
+import type { Logger } from '../../base/logger.ts';
+import type { RequestHold } from '../../database/splits/participant.ts';
+import { sleep, succeedsWithin } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { RequestGate } from '../api/request-gate.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { Node } from './node.ts';
+import type { ClientListeners } from './serve-clients.ts';
 
 /** How long executing requests may go on before their node closes. A split has normally waited for them already. */
 const GRACE_MS = 500;

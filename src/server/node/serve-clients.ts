@@ -1,33 +1,33 @@
-import { createFirstAdministrator } from '../../database/access/first-administrator.js';
-import { Logins } from '../../database/access/logins.js';
-import { RateLimits, type RateLimit } from '../../database/access/rate-limits.js';
-import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.js';
-import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
-import { recorded } from '../api/operations/management/access-policy.js';
-import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
-import type { EtcdServer, EtcdServerOptions } from '../api/etcd/etcd-server.js';
-import { startHttpServer, type HttpServerOptions, type SwitchedServer } from '../api/http/http-server.js';
-import { HISTORY, type MetricsHistory } from '../observability/metrics-history.js';
-import { CutOff } from '../api/cut-off.js';
-import type { RequestGate } from '../api/request-gate.js';
-import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.js';
-import { LoadProfiler } from '../observability/load-profiler.js';
-import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
-import { clusterMapFields, votersOf, type ClusterMapFields } from '../api/binary/cluster-map-answer.js';
-import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.js';
-import type { Logger } from '../../base/logger.js';
-import { jsonProblem } from '../../encoding/codec/json-scan.js';
-import { STATUS } from '../api/management/cluster-status.js';
-import type { ConsoleFile, Http } from '../../ports/http.js';
-import type { Network } from '../../ports/network.js';
-import type { Passwords } from '../../ports/passwords.js';
-import type { Random } from '../../ports/random.js';
-import { serveDiagnosis } from './diagnosis.js';
-import { monitorLeaders, monitorTokens, monitorWrites, type Monitor } from './monitors.js';
-import type { Node } from './node.js';
-import type { PluginStatus } from '../../ports/plugins.js';
-import type { QueuePool } from '../../ports/queue-pool.js';
-import { registerMetrics, startHistory, type ObserveOptions } from './observe-node.js';
+import { createFirstAdministrator } from '../../database/access/first-administrator.ts';
+import { Logins } from '../../database/access/logins.ts';
+import { RateLimits, type RateLimit } from '../../database/access/rate-limits.ts';
+import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.ts';
+import type { PortName, PluginCalls } from '../api/operations/data-calls.ts';
+import { recorded } from '../api/operations/management/access-policy.ts';
+import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.ts';
+import type { EtcdServer, EtcdServerOptions } from '../api/etcd/etcd-server.ts';
+import { startHttpServer, type HttpServerOptions, type SwitchedServer } from '../api/http/http-server.ts';
+import { HISTORY, type MetricsHistory } from '../observability/metrics-history.ts';
+import { CutOff } from '../api/cut-off.ts';
+import type { RequestGate } from '../api/request-gate.ts';
+import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.ts';
+import { LoadProfiler } from '../observability/load-profiler.ts';
+import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.ts';
+import { clusterMapFields, votersOf, type ClusterMapFields } from '../api/binary/cluster-map-answer.ts';
+import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.ts';
+import type { Logger } from '../../base/logger.ts';
+import { jsonProblem } from '../../encoding/codec/json-scan.ts';
+import { STATUS } from '../api/management/cluster-status.ts';
+import type { ConsoleFile, Http } from '../../ports/http.ts';
+import type { Network } from '../../ports/network.ts';
+import type { Passwords } from '../../ports/passwords.ts';
+import type { Random } from '../../ports/random.ts';
+import { serveDiagnosis } from './diagnosis.ts';
+import { monitorLeaders, monitorTokens, monitorWrites, type Monitor } from './monitors.ts';
+import type { Node } from './node.ts';
+import type { PluginStatus } from '../../ports/plugins.ts';
+import type { QueuePool } from '../../ports/queue-pool.ts';
+import { registerMetrics, startHistory, type ObserveOptions } from './observe-node.ts';
 
 /** The plugins of a node, as its ports use them. */
 interface ServedPlugins extends PluginCalls, PluginStatus {
@@ -294,7 +294,7 @@ export function clusterMapOf({ host, membership, copies, directory, peers }: Nod
 
 async function openEtcdPort(node: Node, options: ClientOptions, shared: SharedOptions): Promise<EtcdServer | null> {
   if (options.etcd === null) return null;
-  const { EtcdServer } = await import('../api/etcd/etcd-server.js');
+  const { EtcdServer } = await import('../api/etcd/etcd-server.ts');
   return EtcdServer.listen(etcdOptions(node, options, shared));
 }
 

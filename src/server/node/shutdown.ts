@@ -3,11 +3,11 @@
 // being removed takes the same steps while it is still a member, because its peers reject it afterwards (rule
 // planned-stop-pauses-no-write).
 
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import { nodeOf } from '../../replication/cluster/members/cluster-map.js';
-import type { ReopeningNode } from './reopening-node.js';
-import type { ClientListeners } from './serve-clients.js';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { nodeOf } from '../../replication/cluster/members/cluster-map.ts';
+import type { ReopeningNode } from './reopening-node.ts';
+import type { ClientListeners } from './serve-clients.ts';
 
 /** How long a node that shuts down waits until others lead its groups. */
 const HAND_OVER_MS = 3000;

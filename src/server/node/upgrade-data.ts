@@ -8,13 +8,13 @@
 // Until step 2, the node is not ready, and every start needs the flag. A node that was raised by mistake, beside running
 // old peers, therefore still has their cluster version, and can return to them with a release from 0.9.0 to 0.11.0.
 
-import { CairnError } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { belowLowestReason, LOWEST_VERSION, UNNAMED_VERSION } from '../../base/versions.js';
-import { isOutOfSpace } from '../../ports/disk.js';
-import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
-import type { UpgradeOptions } from './format-1/prepare.js';
+import { CairnError } from '../../base/errors.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { belowLowestReason, LOWEST_VERSION, UNNAMED_VERSION } from '../../base/versions.ts';
+import { isOutOfSpace } from '../../ports/disk.ts';
+import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.ts';
+import type { UpgradeOptions } from './format-1/prepare.ts';
 
 /** Why the directory needs `--upgrade-data`, with the remedy. Null if it does not. */
 export function outdatedReason(dataDir: string, identity: NodeIdentity): string | null {

@@ -2,11 +2,11 @@
 // are buffered in memory and appended in batches. When the disk is full or slow, the buffer takes
 // up to 16 MiB. Further lines are dropped and counted, and the node goes on serving.
 
-import type { Logger } from '../../base/logger.js';
-import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.js';
-import type { AppendFile } from '../../ports/append-file.js';
-import { succeedsWithin } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../base/logger.ts';
+import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.ts';
+import type { AppendFile } from '../../ports/append-file.ts';
+import { succeedsWithin } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
 
 /** A line has names of keys, but never values, passwords or tokens. */
 export type AuditedFields = Readonly<Record<string, unknown>> & {

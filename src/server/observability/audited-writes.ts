@@ -2,12 +2,12 @@
 // write lists the revisions that the request has written, and its first keys. A write with an unknown outcome has no
 // revision, so the line lists all its keys.
 
-import { CairnError, type ErrorCode } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Answer, Command, Done, Outcome, TxnOperation } from '../../database/commands/command.js';
-import { deletedBy } from '../../database/commands/delete-unchanged.js';
-import { hasEtcdChanges } from '../../database/commands/etcd/response-changes.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import { CairnError, type ErrorCode } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Answer, Command, Done, Outcome, TxnOperation } from '../../database/commands/command.ts';
+import { deletedBy } from '../../database/commands/delete-unchanged.ts';
+import { hasEtcdChanges } from '../../database/commands/etcd/response-changes.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
 
 const MAX_LISTED_KEYS = 100;
 /** A write with one of these errors may have been executed. */

@@ -1,18 +1,18 @@
-import type { Backups } from '../../streams/backup/backups.js';
-import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
-import type { Membership } from '../../replication/cluster/members/membership.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { PeerCounters, PeerState, PeerStats } from '../../replication/peers/stats.js';
-import type { Lessor } from '../../database/etcd/leases/lessor.js';
-import type { ReplicaReads } from '../../database/reads/replica-reads/replica-reads.js';
-import type { ScanPool } from '../../database/reads/pool/scan-pool.js';
-import type { CommitFences } from '../../database/reads/timestamps/commit-fences.js';
-import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
-import type { SchemaCache } from '../../database/schemas/schema-cache.js';
-import type { Transactions } from '../../database/transactions/transactions.js';
-import type { Watches } from '../../database/watch/watches.js';
-import { Durations, samplesBy, type Sample } from './durations.js';
-import type { Metrics } from './metrics.js';
+import type { Backups } from '../../streams/backup/backups.ts';
+import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.ts';
+import type { Membership } from '../../replication/cluster/members/membership.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { PeerCounters, PeerState, PeerStats } from '../../replication/peers/stats.ts';
+import type { Lessor } from '../../database/etcd/leases/lessor.ts';
+import type { ReplicaReads } from '../../database/reads/replica-reads/replica-reads.ts';
+import type { ScanPool } from '../../database/reads/pool/scan-pool.ts';
+import type { CommitFences } from '../../database/reads/timestamps/commit-fences.ts';
+import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.ts';
+import type { SchemaCache } from '../../database/schemas/schema-cache.ts';
+import type { Transactions } from '../../database/transactions/transactions.ts';
+import type { Watches } from '../../database/watch/watches.ts';
+import { Durations, samplesBy, type Sample } from './durations.ts';
+import type { Metrics } from './metrics.ts';
 
 /** Adds a sample for each Raft group with a replica here: role, term, lag, elections. */
 export function observeGroups(metrics: Metrics, groups: readonly Group[]): void {

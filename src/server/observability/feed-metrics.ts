@@ -5,10 +5,10 @@
 // The name of a feed is a label. Its prefix, its sink and its error are not: the right `metrics`
 // does not allow to know them.
 
-import { FEED_STATES } from '../../base/feed-json.js';
-import type { Feeds } from '../../streams/feeds/feeds.js';
-import type { FeedCounters } from '../../streams/feeds/status.js';
-import type { Metrics } from './metrics.js';
+import { FEED_STATES } from '../../base/feed-json.ts';
+import type { Feeds } from '../../streams/feeds/feeds.ts';
+import type { FeedCounters } from '../../streams/feeds/status.ts';
+import type { Metrics } from './metrics.ts';
 
 const LABELS = ['cluster_id', 'feed'];
 

@@ -1,7 +1,7 @@
-import type { IntegrityJson } from '../../base/integrity-json.js';
-import { SLOW_CAUSES, type Slowness } from '../../base/slowness.js';
-import { samplesBy } from './durations.js';
-import type { Metrics } from './metrics.js';
+import type { IntegrityJson } from '../../base/integrity-json.ts';
+import { SLOW_CAUSES, type Slowness } from '../../base/slowness.ts';
+import { samplesBy } from './durations.ts';
+import type { Metrics } from './metrics.ts';
 
 /** Adds the damage of this node, its repairs, and its scrub. */
 export function observeIntegrity(

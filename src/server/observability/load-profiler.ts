@@ -8,14 +8,14 @@
 //
 // A stream may last for days, so each of its parts is sampled in the same way when it is sent.
 
-import { cached } from '../../base/cached.js';
-import type { LoadCounts, LoadList } from '../../base/diagnosis-json.js';
-import { CairnError } from '../../base/errors.js';
-import type { HeavyHitter } from '../../base/heavy-hitters.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
-import { byList, heaviest, LoadTables, type Amounts, type ProfiledRequest } from './load-tables.js';
-import type { RequestSeries } from './request-metrics.js';
+import { cached } from '../../base/cached.ts';
+import type { LoadCounts, LoadList } from '../../base/diagnosis-json.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { HeavyHitter } from '../../base/heavy-hitters.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import { byList, heaviest, LoadTables, type Amounts, type ProfiledRequest } from './load-tables.ts';
+import type { RequestSeries } from './request-metrics.ts';
 
 /** Each observation has its own tables, and so adds to the cost of a sample. */
 export const MAX_OBSERVATIONS = 8;

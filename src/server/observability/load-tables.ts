@@ -1,9 +1,9 @@
-import { decodeText } from '../../base/decode-text.js';
-import { LOAD_LISTS, type LoadList } from '../../base/diagnosis-json.js';
-import { HeavyHitters, type HeavyHitter } from '../../base/heavy-hitters.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import { bytesOfName, type KeyName, type RequestDetails } from './request-details.js';
-import type { RequestSeries } from './request-metrics.js';
+import { decodeText } from '../../base/decode-text.ts';
+import { LOAD_LISTS, type LoadList } from '../../base/diagnosis-json.ts';
+import { HeavyHitters, type HeavyHitter } from '../../base/heavy-hitters.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import { bytesOfName, type KeyName, type RequestDetails } from './request-details.ts';
+import type { RequestSeries } from './request-metrics.ts';
 
 /** A name always stays if it has more than 1 / 512 of a measure in its list. */
 const KEPT_NAMES = 512;

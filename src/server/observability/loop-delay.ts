@@ -1,9 +1,9 @@
 // A histogram of `perf_hooks` forgets old samples only when it is reset. If a scrape reset it, each
 // of two scrapers would miss the stalls that the other has seen. So two histograms record the same
 // delays, a timer resets them in turns, and a scrape reads the older one.
-import type { Clock, Timer } from '../../ports/clock.js';
-import { every } from '../../replication/cluster/jobs.js';
-import type { FinishedSample } from './durations.js';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { every } from '../../replication/cluster/jobs.ts';
+import type { FinishedSample } from './durations.ts';
 
 export const LOOP_DELAY_METRIC = 'cairn_event_loop_delay_seconds';
 

@@ -1,10 +1,10 @@
-import type { HistorySample } from '../../base/cluster-json.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import { every } from '../../replication/cluster/jobs.js';
-import { jsonCodec, NOTHING, type Rpc } from '../../replication/peers/rpc.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { quantileMs } from './durations.js';
-import type { Traffic, TrafficTotals } from './request-metrics.js';
+import type { HistorySample } from '../../base/cluster-json.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { every } from '../../replication/cluster/jobs.ts';
+import { jsonCodec, NOTHING, type Rpc } from '../../replication/peers/rpc.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { quantileMs } from './durations.ts';
+import type { Traffic, TrafficTotals } from './request-metrics.ts';
 
 /** What a node measures all the time. */
 export interface NodeGauges extends Pick<HistorySample, 'logBytes' | 'tableBytes' | 'memoryBytes'> {

@@ -1,10 +1,10 @@
 import { Counter, Gauge, Registry, type Metric } from '@prometheus-io/client';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { Log } from '../../storage/log/log.js';
-import { Durations, type FinishedSample, type Sample } from './durations.js';
-import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.js';
-import { RequestMetrics, FIELD_NAMES, Traffic, type Protocol, type RequestOutcome } from './request-metrics.js';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { GroupHost } from '../../replication/groups/group-host.ts';
+import type { Log } from '../../storage/log/log.ts';
+import { Durations, type FinishedSample, type Sample } from './durations.ts';
+import { LOOP_DELAY_METRIC, type LoopDelaySummary } from './loop-delay.ts';
+import { RequestMetrics, FIELD_NAMES, Traffic, type Protocol, type RequestOutcome } from './request-metrics.ts';
 
 const REQUEST_HELP = {
   http: {

@@ -1,8 +1,8 @@
 // Every node of a mirror reports its own lag, because each answers stale reads by itself. A source
 // reports the lag of its standbys too: their metrics may be out of reach together with their region.
 
-import type { MirrorStatusJson } from '../../base/mirror-json.js';
-import type { Metrics } from './metrics.js';
+import type { MirrorStatusJson } from '../../base/mirror-json.ts';
+import type { Metrics } from './metrics.ts';
 
 const ROLES = ['source', 'edge', 'standby'] as const;
 const STATES = ['copying', 'following', 'offline', 'diverged'] as const;

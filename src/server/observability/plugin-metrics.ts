@@ -5,9 +5,9 @@
 // Names of plugins and triggers are labels. Paths and errors are not: the right `metrics` does not
 // allow to know them.
 
-import type { PluginState, TriggerJson } from '../../base/plugin-json.js';
-import type { PluginStatus } from '../../ports/plugins.js';
-import type { Metrics } from './metrics.js';
+import type { PluginState, TriggerJson } from '../../base/plugin-json.ts';
+import type { PluginStatus } from '../../ports/plugins.ts';
+import type { Metrics } from './metrics.ts';
 
 const STATES: readonly PluginState[] = ['starting', 'running', 'failed'];
 

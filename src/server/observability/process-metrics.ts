@@ -1,8 +1,8 @@
-import type { EncryptionStatus } from '../../base/encryption-status.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Service } from '../../database/service/service.js';
-import { samplesBy } from './durations.js';
-import type { Metrics } from './metrics.js';
+import type { EncryptionStatus } from '../../base/encryption-status.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Service } from '../../database/service/service.ts';
+import { samplesBy } from './durations.ts';
+import type { Metrics } from './metrics.ts';
 
 export interface ObservedProcess {
   readonly service: Pick<Service, 'readiness'>;

@@ -1,7 +1,7 @@
-import type { Indexes } from '../../database/indexes/indexes.js';
-import type { Queries } from '../../database/queries/queries.js';
-import { samplesBy } from './durations.js';
-import type { Metrics } from './metrics.js';
+import type { Indexes } from '../../database/indexes/indexes.ts';
+import type { Queries } from '../../database/queries/queries.ts';
+import { samplesBy } from './durations.ts';
+import type { Metrics } from './metrics.ts';
 
 export function observeQueries(metrics: Metrics, { stats }: Pick<Queries, 'stats'>): void {
   const answered = 'Pages of queries and aggregates that this node has answered, by plan: scan or index';

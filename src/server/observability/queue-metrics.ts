@@ -1,6 +1,6 @@
-import { QUEUE_OUTCOMES, type QueueStats } from '../../ports/admission-queue.js';
-import type { MemoryBudget } from '../../ports/memory-budget.js';
-import type { Metrics } from './metrics.js';
+import { QUEUE_OUTCOMES, type QueueStats } from '../../ports/admission-queue.ts';
+import type { MemoryBudget } from '../../ports/memory-budget.ts';
+import type { Metrics } from './metrics.ts';
 
 /** `queues` maps each value of the label `queue` to the admission queues whose counts are summed. */
 export function observeQueues(metrics: Metrics, queues: Readonly<Record<string, readonly QueueStats[]>>): void {

@@ -4,12 +4,12 @@
 // Any request may turn out to be slow, so each request notes its first key or its prefix, which costs one short copy.
 // Everything else is noted only while somebody runs `cairn top`, or if the request is audited.
 
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { enclosingPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { PayloadSlabs } from '../../base/payload-slabs.js';
-import type { PlanJson } from '../../base/query-json.js';
-import { specOf } from '../../database/commands/command-table.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { enclosingPrefix, type KeyRange } from '../../base/key-ranges.ts';
+import { PayloadSlabs } from '../../base/payload-slabs.ts';
+import type { PlanJson } from '../../base/query-json.ts';
+import { specOf } from '../../database/commands/command-table.ts';
 import {
   hasOneKey,
   type Answer,
@@ -17,9 +17,9 @@ import {
   type Compare,
   type Done,
   type Outcome,
-} from '../../database/commands/command.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import { AuditedWrites } from './audited-writes.js';
+} from '../../database/commands/command.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import { AuditedWrites } from './audited-writes.ts';
 
 /** A key or a prefix. Text stands for its UTF-8 bytes. */
 export type KeyName = string | Uint8Array;

@@ -2,7 +2,7 @@
 // observation. So each kind of request has a series of plain numbers, which a request finds without
 // a look-up, and the library reads them at each scrape. All protocols share this.
 
-import { Durations, noCounts } from './durations.js';
+import { Durations, noCounts } from './durations.ts';
 
 export type Protocol = 'http' | 'tcp' | 'etcd';
 /**

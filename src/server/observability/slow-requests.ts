@@ -1,9 +1,9 @@
-import type { SlowRequestJson } from '../../base/diagnosis-json.js';
-import { namedBytes } from '../../encoding/codec/items/named-bytes.js';
-import type { Logger } from '../../base/logger.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { bytesOfName, type RequestDetails } from './request-details.js';
-import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.js';
+import type { SlowRequestJson } from '../../base/diagnosis-json.ts';
+import { namedBytes } from '../../encoding/codec/items/named-bytes.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { bytesOfName, type RequestDetails } from './request-details.ts';
+import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.ts';
 
 const MAX_REQUESTS = 100;
 

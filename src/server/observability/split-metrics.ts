@@ -1,7 +1,7 @@
-import { SPLIT_STAGES } from '../../base/split-json.js';
-import type { Splits } from '../../database/splits/splits.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Metrics } from './metrics.js';
+import { SPLIT_STAGES } from '../../base/split-json.ts';
+import type { Splits } from '../../database/splits/splits.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Metrics } from './metrics.ts';
 
 export interface ObservedSplits extends Pick<Splits, 'status' | 'localProgress' | 'space'> {
   readonly coordinator: Pick<Splits['coordinator'], 'abortedAttempts'>;

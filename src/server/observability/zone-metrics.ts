@@ -1,6 +1,6 @@
-import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.js';
-import type { Sample } from './durations.js';
-import type { Metrics } from './metrics.js';
+import type { ZoneEntry, ZoneStatus } from '../../base/cluster-json.ts';
+import type { Sample } from './durations.ts';
+import type { Metrics } from './metrics.ts';
 
 /**
  * Adds the zones as this node sees them. Every node reports all zones, so alerts need the cluster

@@ -1,19 +1,19 @@
-import { compareBytes, equalRanges, NO_BYTES } from '../../base/bytes.js';
-import { xxHash32 } from '../../base/hash.js';
-import { disjoint, immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
-import { isDamage, readExactlySync, readSectorsSync } from '../../ports/file-io.js';
-import { LATEST, makeRowKey, readSpace, SPACE_BYTES } from '../../storage/lsm/row-key.js';
-import type { Block } from '../../storage/lsm/table/block.js';
-import { BlockCursor } from '../../storage/lsm/table/block-cursor.js';
-import { mayContain, rowHash } from '../../storage/lsm/table/bloom-filter.js';
-import type { TableIndex } from '../../storage/lsm/table/table-index.js';
-import { parseTableMeta, type TableMeta } from '../../storage/lsm/table/table-meta.js';
-import { readBlock } from '../../storage/lsm/table/table-reader.js';
-import type { TableFile } from '../../storage/lsm/version/table-file.js';
-import { rebuildIndex, type RebuiltIndex } from './rebuild-index.js';
-import type { Row } from './rows.js';
+import { compareBytes, equalRanges, NO_BYTES } from '../../base/bytes.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { disjoint, immediateSuccessor, type KeyRange } from '../../base/key-ranges.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.ts';
+import { isDamage, readExactlySync, readSectorsSync } from '../../ports/file-io.ts';
+import { LATEST, makeRowKey, readSpace, SPACE_BYTES } from '../../storage/lsm/row-key.ts';
+import type { Block } from '../../storage/lsm/table/block.ts';
+import { BlockCursor } from '../../storage/lsm/table/block-cursor.ts';
+import { mayContain, rowHash } from '../../storage/lsm/table/bloom-filter.ts';
+import type { TableIndex } from '../../storage/lsm/table/table-index.ts';
+import { parseTableMeta, type TableMeta } from '../../storage/lsm/table/table-meta.ts';
+import { readBlock } from '../../storage/lsm/table/table-reader.ts';
+import type { TableFile } from '../../storage/lsm/version/table-file.ts';
+import { rebuildIndex, type RebuiltIndex } from './rebuild-index.ts';
+import type { Row } from './rows.ts';
 
 interface OpenTable {
   readonly file: SyncFile;

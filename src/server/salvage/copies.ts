@@ -1,10 +1,10 @@
 // A staging copy has the cluster id and the node ids of its original, and often higher terms. If their directories were
 // salvaged together, the copy's writes would replace the original's. Each directory's runs.json shows whether it has
 // run apart from another directory (rule copies-never-mix).
-import { CairnError } from '../../base/errors.js';
-import { includesAddress } from '../../replication/cluster/members/copies/relocation.js';
-import type { NodeRun } from '../../replication/peers/lineage.js';
-import type { StoppedDirectory } from './stopped-directory.js';
+import { CairnError } from '../../base/errors.ts';
+import { includesAddress } from '../../replication/cluster/members/copies/relocation.ts';
+import type { NodeRun } from '../../replication/peers/lineage.ts';
+import type { StoppedDirectory } from './stopped-directory.ts';
 
 /** Throws `configuration` if two directories have diverged. `logEnds` has the position at which each log ends. */
 export function refuseCopies(directories: readonly StoppedDirectory[], logEnds: readonly number[]): void {

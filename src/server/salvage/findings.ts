@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { META_GROUP, partitionOfGroup } from '../../replication/groups/group-ids.js';
+import { META_GROUP, partitionOfGroup } from '../../replication/groups/group-ids.ts';
 
 /** The kinds are public, and docs/operate/salvage.md explains them. A `loss` is known, and a `doubt` is possible. */
 const SEVERITIES = {

@@ -4,12 +4,12 @@
 //
 // Other replicas fill the gaps of that log, but may also have entries that were replaced. An entry belongs to the
 // winning log if a later entry of that log has the same term, or directly follows it (Raft's Log Matching property).
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { isDirectoryOf } from '../../replication/raft/configuration.js';
-import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
-import type { MemberId } from '../../replication/raft/entry.js';
-import type { FoundEntry, Replica } from './replica.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import { isDirectoryOf } from '../../replication/raft/configuration.ts';
+import { decodeConfiguration } from '../../replication/raft/configuration-codec.ts';
+import type { MemberId } from '../../replication/raft/entry.ts';
+import type { FoundEntry, Replica } from './replica.ts';
 
 /** Entries that no directory has. They lie between two revisions. */
 export interface Gap {

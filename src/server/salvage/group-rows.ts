@@ -1,15 +1,15 @@
 // The newest version of a key is in the log, or else in the newest table that has the key. If a table has a hole, the
 // version in an older table may be outdated or deleted. So a replica's tables count for a key only if no hole lies
 // above the version that they have. Otherwise the next replica is asked (rule salvage-reports-every-loss).
-import { compareBytes } from '../../base/bytes.js';
-import { ALL_KEYS, covers, disjoint, without, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import { isOfFormat1 } from '../node/format-1/upgrade.js';
-import type { CheckedTable, TableRow } from './checked-table.js';
-import type { GroupLog } from './group-log.js';
-import { rowsOfEntry, type Replica } from './replica.js';
-import { groupedByKey, mergeRows, type Row } from './rows.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { ALL_KEYS, covers, disjoint, without, type KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import { TRANSACTIONS } from '../../storage/lsm/row-key.ts';
+import { isOfFormat1 } from '../node/format-1/upgrade.ts';
+import type { CheckedTable, TableRow } from './checked-table.ts';
+import type { GroupLog } from './group-log.ts';
+import { rowsOfEntry, type Replica } from './replica.ts';
+import { groupedByKey, mergeRows, type Row } from './rows.ts';
 
 export interface FoundRow extends Row {
   /** Absent for a row of the log. */

@@ -1,22 +1,22 @@
 // The manifest says which tables are current, which replica holds each group, and how much of the log is flushed.
 // Without a manifest, every table file counts, and the revisions decide between the versions of a key. The log names
 // the replicas, because it always retains a hard state of each group. It also has every entry that is not flushed.
-import { compareBytes } from '../../base/bytes.js';
-import type { SyncFile } from '../../ports/disk.js';
-import { isDamage, readExactlySync } from '../../ports/file-io.js';
-import { META_GROUP } from '../../replication/groups/group-ids.js';
-import { NO_CONFIGURATION } from '../../replication/raft/configuration.js';
-import { encodeConfiguration } from '../../replication/raft/configuration-codec.js';
-import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
-import { parseTableName, tableName } from '../../storage/engine/tree/table-name.js';
-import { LATEST, REVISION_TRAILER_BYTES, SPACE_BYTES } from '../../storage/lsm/row-key.js';
-import { TABLE_MAGIC } from '../../storage/lsm/table/format.js';
-import { parseTableMeta } from '../../storage/lsm/table/table-meta.js';
-import type { TableFile } from '../../storage/lsm/version/table-file.js';
-import { EMPTY_VERSION, type Version } from '../../storage/lsm/version/version.js';
-import { emptyGroupState, type GroupState } from '../../storage/lsm/version/version-edit.js';
-import { finding, type Finding } from './findings.js';
-import { scanLog, type DirectoryFiles } from './scan-directory-log.js';
+import { compareBytes } from '../../base/bytes.ts';
+import type { SyncFile } from '../../ports/disk.ts';
+import { isDamage, readExactlySync } from '../../ports/file-io.ts';
+import { META_GROUP } from '../../replication/groups/group-ids.ts';
+import { NO_CONFIGURATION } from '../../replication/raft/configuration.ts';
+import { encodeConfiguration } from '../../replication/raft/configuration-codec.ts';
+import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.ts';
+import { parseTableName, tableName } from '../../storage/engine/tree/table-name.ts';
+import { LATEST, REVISION_TRAILER_BYTES, SPACE_BYTES } from '../../storage/lsm/row-key.ts';
+import { TABLE_MAGIC } from '../../storage/lsm/table/format.ts';
+import { parseTableMeta } from '../../storage/lsm/table/table-meta.ts';
+import type { TableFile } from '../../storage/lsm/version/table-file.ts';
+import { EMPTY_VERSION, type Version } from '../../storage/lsm/version/version.ts';
+import { emptyGroupState, type GroupState } from '../../storage/lsm/version/version-edit.ts';
+import { finding, type Finding } from './findings.ts';
+import { scanLog, type DirectoryFiles } from './scan-directory-log.ts';
 
 /** A table without readable properties may have had any row. */
 const ANY_ROWS = {

@@ -1,16 +1,16 @@
 // A table whose index or footer is lost, as in a truncated file, still has its data blocks. They begin at offset 0, and
 // each ends with its own checksum. So the first offset at which the checksum matches is the end of a block.
-import { compareBytes, readUint32 } from '../../base/bytes.js';
-import { PLAIN, readKeyId } from '../../base/key-id.js';
-import { crc32c } from '../../encoding/codec/crc32c.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
-import { locationChecksum, tableIdentity, type TableIdentity } from '../../storage/lsm/table/block-codec.js';
-import { BlockCursor } from '../../storage/lsm/table/block-cursor.js';
-import { BLOCK_ENCRYPTED, BLOCK_TRAILER_BYTES, COMPRESSION_VALUES } from '../../storage/lsm/table/format.js';
-import { TableIndex, TableIndexBuilder } from '../../storage/lsm/table/table-index.js';
-import { readBlock } from '../../storage/lsm/table/table-reader.js';
-import type { TableFile } from '../../storage/lsm/version/table-file.js';
+import { compareBytes, readUint32 } from '../../base/bytes.ts';
+import { PLAIN, readKeyId } from '../../base/key-id.ts';
+import { crc32c } from '../../encoding/codec/crc32c.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import { LATEST } from '../../storage/lsm/row-key.ts';
+import { locationChecksum, tableIdentity, type TableIdentity } from '../../storage/lsm/table/block-codec.ts';
+import { BlockCursor } from '../../storage/lsm/table/block-cursor.ts';
+import { BLOCK_ENCRYPTED, BLOCK_TRAILER_BYTES, COMPRESSION_VALUES } from '../../storage/lsm/table/format.ts';
+import { TableIndex, TableIndexBuilder } from '../../storage/lsm/table/table-index.ts';
+import { readBlock } from '../../storage/lsm/table/table-reader.ts';
+import type { TableFile } from '../../storage/lsm/version/table-file.ts';
 
 export interface RebuiltIndex extends TableIdentity {
   readonly index: TableIndex;

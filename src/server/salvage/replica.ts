@@ -1,17 +1,17 @@
-import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { COPIED, kindOfEntry } from '../../replication/groups/entry-kinds.js';
-import { META_GROUP } from '../../replication/groups/group-ids.js';
-import { RowReader } from '../../replication/groups/rows.js';
-import type { Configuration } from '../../replication/raft/configuration.js';
-import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
-import type { Entry } from '../../replication/raft/entry.js';
-import type { LoggedEntry } from '../../storage/log/entry-reader.js';
-import { CLUSTER_DATA, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { GroupState } from '../../storage/lsm/version/version-edit.js';
-import { readOldRows } from '../node/format-1/rewrite-log.js';
-import { isOfFormat1 } from '../node/format-1/upgrade.js';
-import type { CheckedTable } from './checked-table.js';
-import type { Row } from './rows.js';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { COPIED, kindOfEntry } from '../../replication/groups/entry-kinds.ts';
+import { META_GROUP } from '../../replication/groups/group-ids.ts';
+import { RowReader } from '../../replication/groups/rows.ts';
+import type { Configuration } from '../../replication/raft/configuration.ts';
+import { decodeConfiguration } from '../../replication/raft/configuration-codec.ts';
+import type { Entry } from '../../replication/raft/entry.ts';
+import type { LoggedEntry } from '../../storage/log/entry-reader.ts';
+import { CLUSTER_DATA, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import type { GroupState } from '../../storage/lsm/version/version-edit.ts';
+import { readOldRows } from '../node/format-1/rewrite-log.ts';
+import { isOfFormat1 } from '../node/format-1/upgrade.ts';
+import type { CheckedTable } from './checked-table.ts';
+import type { Row } from './rows.ts';
 
 /** The last flushed entries are kept if they are small, because they show how recent transactions have ended. */
 const RECENT_ENTRIES = 256;

@@ -1,6 +1,6 @@
-import { compareBytes } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import { recordPayloadStart } from '../../storage/lsm/record.js';
+import { compareBytes } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import { recordPayloadStart } from '../../storage/lsm/record.ts';
 
 /** One version of a key. Its bytes are never overwritten. */
 export interface Row {

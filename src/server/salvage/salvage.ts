@@ -1,33 +1,33 @@
 // A cluster that has lost a majority cannot elect a leader, so no node serves the keys that are still on its disk. A
 // salvage reads stopped data directories without Raft and without the engine, and writes an ordinary full backup. It
 // changes no byte of the directories, and reports each loss and doubt as a finding. README.md describes the steps.
-import { NO_STEPS, wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
-import { CairnError } from '../../base/errors.js';
-import { covers, type KeyRange } from '../../base/key-ranges.js';
-import { isoTime, type Revision } from '../../base/times.js';
-import { AUTH_CONFIG } from '../../database/access/auth-config.js';
-import { SCHEMA_SET } from '../../database/schemas/schema-set.js';
-import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
-import type { Clock } from '../../ports/clock.js';
-import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
-import { CLUSTER_MAP } from '../../replication/cluster/members/cluster-map.js';
-import type { SettingDefinition } from '../../replication/cluster/settings.js';
-import { groupIds, META_GROUP, partitionOfGroup } from '../../replication/groups/group-ids.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
-import { CLUSTER_DATA, TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.js';
-import { settingsOf } from '../../streams/backup/backups.js';
-import { LineWriter } from '../../streams/backup/format/line-writer.js';
-import { completeName, partName, settingsName } from '../../streams/backup/format/names.js';
-import { DEFAULT_TUNING } from '../../streams/backup/write/tuning.js';
-import { MIRROR_STATE, servedPrefixes } from '../../streams/mirror/state.js';
-import { refuseCopies } from './copies.js';
-import { finding, keyMember, shownKey, type Finding, type FindingKind } from './findings.js';
-import { differentClusters, GroupLog } from './group-log.js';
-import { GroupRows, type FoundRow } from './group-rows.js';
-import type { Replica } from './replica.js';
-import { mergeRows, valueOf, type Row } from './rows.js';
-import { readLog, readReplicaTables, withPartitions, type StoppedDirectory } from './stopped-directory.js';
-import { SalvagedTransactions } from './transactions.js';
+import { NO_STEPS, wallMsAt, type ClockSteps } from '../../base/clock-steps.ts';
+import { CairnError } from '../../base/errors.ts';
+import { covers, type KeyRange } from '../../base/key-ranges.ts';
+import { isoTime, type Revision } from '../../base/times.ts';
+import { AUTH_CONFIG } from '../../database/access/auth-config.ts';
+import { SCHEMA_SET } from '../../database/schemas/schema-set.ts';
+import type { BackupTarget, Compressor } from '../../ports/backup-target.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.ts';
+import { CLUSTER_MAP } from '../../replication/cluster/members/cluster-map.ts';
+import type { SettingDefinition } from '../../replication/cluster/settings.ts';
+import { groupIds, META_GROUP, partitionOfGroup } from '../../replication/groups/group-ids.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
+import { CLUSTER_DATA, TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { settingsOf } from '../../streams/backup/backups.ts';
+import { LineWriter } from '../../streams/backup/format/line-writer.ts';
+import { completeName, partName, settingsName } from '../../streams/backup/format/names.ts';
+import { DEFAULT_TUNING } from '../../streams/backup/write/tuning.ts';
+import { MIRROR_STATE, servedPrefixes } from '../../streams/mirror/state.ts';
+import { refuseCopies } from './copies.ts';
+import { finding, keyMember, shownKey, type Finding, type FindingKind } from './findings.ts';
+import { differentClusters, GroupLog } from './group-log.ts';
+import { GroupRows, type FoundRow } from './group-rows.ts';
+import type { Replica } from './replica.ts';
+import { mergeRows, valueOf, type Row } from './rows.ts';
+import { readLog, readReplicaTables, withPartitions, type StoppedDirectory } from './stopped-directory.ts';
+import { SalvagedTransactions } from './transactions.ts';
 
 /** Limits the memory for flushed log entries, of which a node retains gigabytes for a lagging follower. */
 const MAX_FLUSHED_BYTES = 256 << 20;

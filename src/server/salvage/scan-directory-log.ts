@@ -1,9 +1,9 @@
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import type { Disk } from '../../ports/disk.js';
-import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { LogScan, type LogScanSink } from '../../storage/log/scan-log.js';
-import { logDirectory, logFiles } from '../node/format-1/prepare.js';
-import { isOfFormat1 } from '../node/format-1/upgrade.js';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import type { Disk } from '../../ports/disk.ts';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { LogScan, type LogScanSink } from '../../storage/log/scan-log.ts';
+import { logDirectory, logFiles } from '../node/format-1/prepare.ts';
+import { isOfFormat1 } from '../node/format-1/upgrade.ts';
 
 /** What it takes to read the tables and the log of a data directory. */
 export interface DirectoryFiles {

@@ -1,23 +1,23 @@
 // The logs of two partitions may end at different steps of a two-phase commit (database/transactions/README.md). A
 // salvage finishes each transaction as the next leaders would: it applies the intents that have a commit record, and
 // drops the others. It reports a transaction if a partition lacks its part, or may lack the commit record.
-import type { Revision } from '../../base/times.js';
-import { expiryClockOf, expiryOf } from '../../database/commands/content.js';
-import type { Change } from '../../database/commands/txn-view.js';
+import type { Revision } from '../../base/times.ts';
+import { expiryClockOf, expiryOf } from '../../database/commands/content.ts';
+import type { Change } from '../../database/commands/txn-view.ts';
 import {
   attemptOfRecord,
   decodeCommitRecord,
   decodeIntent,
   kindOfRecord,
-} from '../../database/transactions/records.js';
-import { META_GROUP } from '../../replication/groups/group-ids.js';
-import { isTombstone, recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../storage/lsm/record.js';
-import { TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.js';
-import { finding, keyMember, shownKey, type Finding } from './findings.js';
-import type { GroupLog } from './group-log.js';
-import { GroupRows } from './group-rows.js';
-import { rowsOfEntry } from './replica.js';
-import { valueOf, type Row } from './rows.js';
+} from '../../database/transactions/records.ts';
+import { META_GROUP } from '../../replication/groups/group-ids.ts';
+import { isTombstone, recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../storage/lsm/record.ts';
+import { TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { finding, keyMember, shownKey, type Finding } from './findings.ts';
+import type { GroupLog } from './group-log.ts';
+import { GroupRows } from './group-rows.ts';
+import { rowsOfEntry } from './replica.ts';
+import { valueOf, type Row } from './rows.ts';
 
 /** What the directories show of one attempt. Its maps have group ids as keys. */
 interface Trace {

@@ -1,14 +1,14 @@
-import type { Cursor } from '../lsm/cursor.js';
-import { MergingCursor } from '../lsm/cursors/merging-cursor.js';
-import { OverlayCursor } from '../lsm/cursors/overlay-cursor.js';
-import { VisibleCursor, type AbsentRows } from '../lsm/cursors/visible-cursor.js';
-import { KeyOrderCursor } from '../lsm/memtable/key-order-cursor.js';
-import { LATEST } from '../lsm/row-key.js';
-import type { KeyOrders } from './key-order/key-orders.js';
-import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.js';
-import { isUserScan, mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.js';
-import type { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
-import type { TreeView, VersionSet } from './tree/version-set.js';
+import type { Cursor } from '../lsm/cursor.ts';
+import { MergingCursor } from '../lsm/cursors/merging-cursor.ts';
+import { OverlayCursor } from '../lsm/cursors/overlay-cursor.ts';
+import { VisibleCursor, type AbsentRows } from '../lsm/cursors/visible-cursor.ts';
+import { KeyOrderCursor } from '../lsm/memtable/key-order-cursor.ts';
+import { LATEST } from '../lsm/row-key.ts';
+import type { KeyOrders } from './key-order/key-orders.ts';
+import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.ts';
+import { isUserScan, mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.ts';
+import type { ScanShortcuts } from './tombstone-runs/scan-shortcuts.ts';
+import type { TreeView, VersionSet } from './tree/version-set.ts';
 
 /** 512 entries take about a millisecond. */
 const SCAN_STEPS_PER_TURN = 512;

@@ -1,21 +1,21 @@
-import { PLAIN } from '../../base/key-id.js';
-import type { Logger } from '../../base/logger.js';
-import type { Revision } from '../../base/times.js';
-import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
-import type { TableOptions } from '../lsm/table/table-builder.js';
-import type { GroupState } from '../lsm/version/version-edit.js';
-import type { BlockReaderThread } from '../../ports/block-reader-thread.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Disk } from '../../ports/disk.js';
-import type { Executor } from '../../ports/executor.js';
-import type { Random } from '../../ports/random.js';
-import type { BlockCache } from './cache/block-cache.js';
-import type { EngineJobs } from './jobs/jobs.js';
-import type { PageThreads } from './pages/page-protocol.js';
-import type { TableMeta } from '../lsm/table/table-meta.js';
-import type { SeekLimits } from './seek-memory.js';
-import type { TombstoneRunLimits } from './tombstone-runs/run-scan.js';
-import type { DiskSpace } from '../space/disk-space.js';
+import { PLAIN } from '../../base/key-id.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Revision } from '../../base/times.ts';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.ts';
+import type { TableOptions } from '../lsm/table/table-builder.ts';
+import type { GroupState } from '../lsm/version/version-edit.ts';
+import type { BlockReaderThread } from '../../ports/block-reader-thread.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
+import type { Executor } from '../../ports/executor.ts';
+import type { Random } from '../../ports/random.ts';
+import type { BlockCache } from './cache/block-cache.ts';
+import type { EngineJobs } from './jobs/jobs.ts';
+import type { PageThreads } from './pages/page-protocol.ts';
+import type { TableMeta } from '../lsm/table/table-meta.ts';
+import type { SeekLimits } from './seek-memory.ts';
+import type { TombstoneRunLimits } from './tombstone-runs/run-scan.ts';
+import type { DiskSpace } from '../space/disk-space.ts';
 
 /** The applied state that a memtable covers. Always captured between two entries (rule data-and-index-together). */
 export interface CapturedState {

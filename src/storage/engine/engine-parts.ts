@@ -1,6 +1,6 @@
-import { PLAIN } from '../../base/key-id.js';
-import { SILENT_LOGGER } from '../../base/logger.js';
-import { TableDamage } from './damage/table-damage.js';
+import { PLAIN } from '../../base/key-id.ts';
+import { SILENT_LOGGER } from '../../base/logger.ts';
+import { TableDamage } from './damage/table-damage.ts';
 import {
   DEFAULT_LEVEL0_LIMITS,
   DEFAULT_MAX_FROZEN_MEMTABLES,
@@ -10,23 +10,23 @@ import {
   type CapturedState,
   type EngineOptions,
   type Level0Limits,
-} from './engine-options.js';
-import { FlushPipeline } from './memtables/flush-pipeline.js';
-import { MemtableSet } from './memtables/memtable-set.js';
-import type { OpenedTree, TreeFiles } from './open-tree.js';
-import { PagePool } from './pages/page-pool.js';
-import type { Lookup } from './lookup.js';
-import { Retry } from './retry.js';
-import { ReplicaTransfers } from './snapshot/replica-transfers.js';
-import { ReplicaSplits } from './split/replica-splits.js';
-import { CompactionPace } from './tree/compaction-pace.js';
-import { Compactor } from './tree/compactor.js';
-import type { TreeContext } from './tree/tree-context.js';
-import { History } from './tree/history.js';
-import { KeyRewrite } from './tree/key-rewrite.js';
-import { Purge } from './tree/purge.js';
-import type { OpenTable } from './tree/table-store.js';
-import { VersionSet } from './tree/version-set.js';
+} from './engine-options.ts';
+import { FlushPipeline } from './memtables/flush-pipeline.ts';
+import { MemtableSet } from './memtables/memtable-set.ts';
+import type { OpenedTree, TreeFiles } from './open-tree.ts';
+import { PagePool } from './pages/page-pool.ts';
+import type { Lookup } from './lookup.ts';
+import { Retry } from './retry.ts';
+import { ReplicaTransfers } from './snapshot/replica-transfers.ts';
+import { ReplicaSplits } from './split/replica-splits.ts';
+import { CompactionPace } from './tree/compaction-pace.ts';
+import { Compactor } from './tree/compactor.ts';
+import type { TreeContext } from './tree/tree-context.ts';
+import { History } from './tree/history.ts';
+import { KeyRewrite } from './tree/key-rewrite.ts';
+import { Purge } from './tree/purge.ts';
+import type { OpenTable } from './tree/table-store.ts';
+import { VersionSet } from './tree/version-set.ts';
 
 interface Owner {
   readonly hit: Lookup;

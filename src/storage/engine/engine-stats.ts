@@ -1,9 +1,9 @@
-import { totalBytes } from '../lsm/version/table-file.js';
-import type { BlockCache } from './cache/block-cache.js';
-import type { FlushPipeline } from './memtables/flush-pipeline.js';
-import type { MemtableSet } from './memtables/memtable-set.js';
-import type { Compactor } from './tree/compactor.js';
-import type { VersionSet } from './tree/version-set.js';
+import { totalBytes } from '../lsm/version/table-file.ts';
+import type { BlockCache } from './cache/block-cache.ts';
+import type { FlushPipeline } from './memtables/flush-pipeline.ts';
+import type { MemtableSet } from './memtables/memtable-set.ts';
+import type { Compactor } from './tree/compactor.ts';
+import type { VersionSet } from './tree/version-set.ts';
 
 export interface EngineStats {
   /** Used bytes of the active memtable. */

@@ -1,7 +1,7 @@
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Engine } from './engine.js';
-import type { RevisionPin } from './tree/history.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Engine } from './engine.ts';
+import type { RevisionPin } from './tree/history.ts';
 
 export function historyGone(revision: Revision, floor: Revision): CairnError {
   return new CairnError(

@@ -5,13 +5,13 @@
 // the filter, the index, the block's slot, its object, its arrays, its directory and its entry. `findTogether` takes each
 // of these steps for several rows in one loop, so that their misses overlap.
 
-import { compareRanges, NO_BYTES } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import type { Block } from '../lsm/table/block.js';
-import { firstCandidate } from '../lsm/table/block-directory.js';
-import { ABSENT, BLOCKED, FOUND, type FindResult, type TableReader } from '../lsm/table/table-reader.js';
-import { findTable } from '../lsm/version/version.js';
-import type { TreeView } from './tree/version-set.js';
+import { compareRanges, NO_BYTES } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Block } from '../lsm/table/block.ts';
+import { firstCandidate } from '../lsm/table/block-directory.ts';
+import { ABSENT, BLOCKED, FOUND, type FindResult, type TableReader } from '../lsm/table/table-reader.ts';
+import { findTable } from '../lsm/version/version.ts';
+import type { TreeView } from './tree/version-set.ts';
 
 const CACHE_LINE_BYTES = 64;
 /** So much of an entry is loaded early. The processor recognizes the copy of a longer entry, and reads ahead itself. */

@@ -2,14 +2,14 @@
 // a morsel follows from the indexes of the tables and from the memtables, without reading a block. So
 // the next morsel can begin before this one is read, and several workers share one scan.
 
-import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { immediateSuccessor } from '../../base/key-ranges.js';
-import type { Memtable } from '../lsm/memtable/memtable.js';
-import { RowLister, type RowList } from '../lsm/memtable/row-list.js';
-import { LATEST, makeRowKey, readSpace, SPACE_BYTES, writeSpace } from '../lsm/row-key.js';
-import { RangePrefix } from '../lsm/table/key-prefixes.js';
-import { mayHaveRows, type RowBounds, type ScanRange } from './range-cursors.js';
-import type { OpenTable } from './tree/table-store.js';
+import { compareBytes, copyBytes } from '../../base/bytes.ts';
+import { immediateSuccessor } from '../../base/key-ranges.ts';
+import type { Memtable } from '../lsm/memtable/memtable.ts';
+import { RowLister, type RowList } from '../lsm/memtable/row-list.ts';
+import { LATEST, makeRowKey, readSpace, SPACE_BYTES, writeSpace } from '../lsm/row-key.ts';
+import { RangePrefix } from '../lsm/table/key-prefixes.ts';
+import { mayHaveRows, type RowBounds, type ScanRange } from './range-cursors.ts';
+import type { OpenTable } from './tree/table-store.ts';
 
 export interface SelectedMorsel {
   /** Starts where the requested range starts, but may end earlier. */

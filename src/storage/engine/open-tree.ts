@@ -1,20 +1,20 @@
-import { CorruptionError } from '../../base/errors.js';
-import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
-import { NO_DIRECTORY_KEYS } from '../../encoding/codec/keyring.js';
-import type { Version } from '../lsm/version/version.js';
-import type { Disk } from '../../ports/disk.js';
-import { makeDirectoryDurablySync } from '../../ports/file-io.js';
-import { DiskSpace } from '../space/disk-space.js';
-import { BlockLoader } from './block-reader/block-loader.js';
-import { BlockReader } from './block-reader/block-reader.js';
-import { BlockCache } from './cache/block-cache.js';
-import { CONCURRENT_BLOCK_READS, type EngineOptions } from './engine-options.js';
-import { CURRENT_NAME } from './manifest/format.js';
-import { Manifest } from './manifest/manifest.js';
-import { ManifestKeys } from './manifest/manifest-keys.js';
-import { parseTableName, tableName } from './tree/table-name.js';
-import type { TableMeta } from '../lsm/table/table-meta.js';
-import { TableStore, type OpenTable } from './tree/table-store.js';
+import { CorruptionError } from '../../base/errors.ts';
+import { SILENT_LOGGER, type Logger } from '../../base/logger.ts';
+import { NO_DIRECTORY_KEYS } from '../../encoding/codec/keyring.ts';
+import type { Version } from '../lsm/version/version.ts';
+import type { Disk } from '../../ports/disk.ts';
+import { makeDirectoryDurablySync } from '../../ports/file-io.ts';
+import { DiskSpace } from '../space/disk-space.ts';
+import { BlockLoader } from './block-reader/block-loader.ts';
+import { BlockReader } from './block-reader/block-reader.ts';
+import { BlockCache } from './cache/block-cache.ts';
+import { CONCURRENT_BLOCK_READS, type EngineOptions } from './engine-options.ts';
+import { CURRENT_NAME } from './manifest/format.ts';
+import { Manifest } from './manifest/manifest.ts';
+import { ManifestKeys } from './manifest/manifest-keys.ts';
+import { parseTableName, tableName } from './tree/table-name.ts';
+import type { TableMeta } from '../lsm/table/table-meta.ts';
+import { TableStore, type OpenTable } from './tree/table-store.ts';
 
 const TABLES_OPENED_AT_ONCE = 8;
 

@@ -1,13 +1,13 @@
-import { assert } from '../../base/assert.js';
-import type { Revision } from '../../base/times.js';
-import { retainRecord } from '../lsm/record-copy.js';
-import { MAX_REUSED_BLOCK_BYTES, type Block } from '../lsm/table/block.js';
-import { ABSENT, BLOCKED, type BlockReceiver, type FindResult } from '../lsm/table/table-reader.js';
-import { ANSWER_ABSENT, ANSWER_BEFORE, type SearchWaiter } from './block-reader/block-reader.js';
-import type { Lookup } from './lookup.js';
-import type { RecordCopies } from './record-copies.js';
-import type { TableStore } from './tree/table-store.js';
-import type { VersionSet } from './tree/version-set.js';
+import { assert } from '../../base/assert.ts';
+import type { Revision } from '../../base/times.ts';
+import { retainRecord } from '../lsm/record-copy.ts';
+import { MAX_REUSED_BLOCK_BYTES, type Block } from '../lsm/table/block.ts';
+import { ABSENT, BLOCKED, type BlockReceiver, type FindResult } from '../lsm/table/table-reader.ts';
+import { ANSWER_ABSENT, ANSWER_BEFORE, type SearchWaiter } from './block-reader/block-reader.ts';
+import type { Lookup } from './lookup.ts';
+import type { RecordCopies } from './record-copies.ts';
+import type { TableStore } from './tree/table-store.ts';
+import type { VersionSet } from './tree/version-set.ts';
 
 /** A copy of a version. */
 export interface FoundRecord {

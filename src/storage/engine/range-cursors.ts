@@ -1,13 +1,13 @@
-import { binarySearch } from '../../base/binary-search.js';
-import { compareBytes, NO_BYTES } from '../../base/bytes.js';
-import type { Revision } from '../../base/times.js';
-import type { Cursor } from '../lsm/cursor.js';
-import { LevelCursor } from '../lsm/cursors/level-cursor.js';
-import { TableCursor } from '../lsm/cursors/table-cursor.js';
-import { UserKeyMerge } from '../lsm/cursors/user-key-merge.js';
-import { isScannedByUsers, makeRowKey, readSpace, writeSpace } from '../lsm/row-key.js';
-import { RangePrefix } from '../lsm/table/key-prefixes.js';
-import type { OpenTable } from './tree/table-store.js';
+import { binarySearch } from '../../base/binary-search.ts';
+import { compareBytes, NO_BYTES } from '../../base/bytes.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Cursor } from '../lsm/cursor.ts';
+import { LevelCursor } from '../lsm/cursors/level-cursor.ts';
+import { TableCursor } from '../lsm/cursors/table-cursor.ts';
+import { UserKeyMerge } from '../lsm/cursors/user-key-merge.ts';
+import { isScannedByUsers, makeRowKey, readSpace, writeSpace } from '../lsm/row-key.ts';
+import { RangePrefix } from '../lsm/table/key-prefixes.ts';
+import type { OpenTable } from './tree/table-store.ts';
 
 /** Rows in [lower, upper). Without a bound the range is open on that side. */
 export interface RowBounds {

@@ -2,8 +2,8 @@
 // copies its record before the memory budget can stop the first read. In such a turn, reads of the same record share one
 // copy, so the copies cannot exceed the data that is in memory anyway.
 
-import type { Clock } from '../../ports/clock.js';
-import { copyRecord } from '../lsm/record-copy.js';
+import type { Clock } from '../../ports/clock.ts';
+import { copyRecord } from '../lsm/record-copy.ts';
 
 const MAX_SMALL_RECORD_BYTES = 4 << 10;
 /** A turn that copies less does not pay for the comparisons. */

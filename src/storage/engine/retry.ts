@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
-import type { Clock } from '../../ports/clock.js';
-import { isOutOfSpace, DiskError } from '../../ports/disk.js';
-import type { DiskSpace } from '../space/disk-space.js';
+import { CairnError } from '../../base/errors.ts';
+import { SILENT_LOGGER, type Logger } from '../../base/logger.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { isOutOfSpace, DiskError } from '../../ports/disk.ts';
+import type { DiskSpace } from '../space/disk-space.ts';
 
 const FIRST_DELAY_MS = 50;
 const LONGEST_DELAY_MS = 5_000;

@@ -1,9 +1,9 @@
-import { compareBytes } from '../../base/bytes.js';
-import type { Memtable } from '../lsm/memtable/memtable.js';
-import { LATEST, makeRowKey } from '../lsm/row-key.js';
-import { DEFAULT_ENGINE_TABLE_OPTIONS } from './engine-options.js';
-import type { ScanRange } from './range-cursors.js';
-import type { OpenTable } from './tree/table-store.js';
+import { compareBytes } from '../../base/bytes.ts';
+import type { Memtable } from '../lsm/memtable/memtable.ts';
+import { LATEST, makeRowKey } from '../lsm/row-key.ts';
+import { DEFAULT_ENGINE_TABLE_OPTIONS } from './engine-options.ts';
+import type { ScanRange } from './range-cursors.ts';
+import type { OpenTable } from './tree/table-store.ts';
 
 const MIN_ROW_BYTES = 16;
 

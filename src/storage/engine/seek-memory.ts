@@ -5,14 +5,14 @@
 //
 // Concurrent loads of a block share their memory. So scans that wait for the same seek are admitted together.
 
-import type { Clock } from '../../ports/clock.js';
-import { MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
-import { LATEST, makeRowKey, writeSpace } from '../lsm/row-key.js';
-import { RangePrefix } from '../lsm/table/key-prefixes.js';
-import type { TableMeta } from '../lsm/table/table-meta.js';
-import { firstAtOrAfter, mayHaveRows, type ScanRange } from './range-cursors.js';
-import type { OpenTable } from './tree/table-store.js';
-import type { TreeView } from './tree/version-set.js';
+import type { Clock } from '../../ports/clock.ts';
+import { MemoryBudget, type MemoryShare } from '../../ports/memory-budget.ts';
+import { LATEST, makeRowKey, writeSpace } from '../lsm/row-key.ts';
+import { RangePrefix } from '../lsm/table/key-prefixes.ts';
+import type { TableMeta } from '../lsm/table/table-meta.ts';
+import { firstAtOrAfter, mayHaveRows, type ScanRange } from './range-cursors.ts';
+import type { OpenTable } from './tree/table-store.ts';
+import type { TreeView } from './tree/version-set.ts';
 
 /** Smaller values make blocks that are not counted. */
 export const LARGE_BLOCK_BYTES: number = 16 << 10;

@@ -1,12 +1,12 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
-import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
-import type { Cursor } from '../lsm/cursor.js';
-import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
-import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
-import type { DamageNote } from './damage/read-errors.js';
-import type { SyncBlockSource, SharedTable } from './jobs/sync-block-source.js';
-import { mayHaveRows, mergeSpaces, openTables, type ScanRange } from './range-cursors.js';
-import type { OpenTable } from './tree/table-store.js';
+import type { ClockSteps } from '../../base/clock-steps.ts';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.ts';
+import type { Cursor } from '../lsm/cursor.ts';
+import { VisibleCursor } from '../lsm/cursors/visible-cursor.ts';
+import { RowListCursor, type RowList } from '../lsm/memtable/row-list.ts';
+import type { DamageNote } from './damage/read-errors.ts';
+import type { SyncBlockSource, SharedTable } from './jobs/sync-block-source.ts';
+import { mayHaveRows, mergeSpaces, openTables, type ScanRange } from './range-cursors.ts';
+import type { OpenTable } from './tree/table-store.ts';
 
 /** A scan for another thread. */
 export interface SharedScan {

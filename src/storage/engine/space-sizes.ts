@@ -1,10 +1,10 @@
-import { binarySearch } from '../../base/binary-search.js';
-import type { Revision } from '../../base/times.js';
-import { ROW_HEADER_WORDS, WORD_BYTES } from '../lsm/memtable/layout.js';
-import type { Memtable } from '../lsm/memtable/memtable.js';
-import { isAbsentAt } from '../lsm/record.js';
-import { readSpace, SPACE_BYTES } from '../lsm/row-key.js';
-import type { OpenTable } from './tree/table-store.js';
+import { binarySearch } from '../../base/binary-search.ts';
+import type { Revision } from '../../base/times.ts';
+import { ROW_HEADER_WORDS, WORD_BYTES } from '../lsm/memtable/layout.ts';
+import type { Memtable } from '../lsm/memtable/memtable.ts';
+import { isAbsentAt } from '../lsm/record.ts';
+import { readSpace, SPACE_BYTES } from '../lsm/row-key.ts';
+import type { OpenTable } from './tree/table-store.ts';
 
 const SAMPLED_ROWS = 4096;
 

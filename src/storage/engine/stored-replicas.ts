@@ -1,12 +1,12 @@
-import { assert } from '../../base/assert.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
-import type { Version } from '../lsm/version/version.js';
-import type { EngineParts } from './engine-parts.js';
-import type { ShortLivedRows } from './memtables/short-lived-rows.js';
-import type { ReplicaImporter } from './snapshot/replica-importer.js';
-import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
-import type { ReplicaImportOptions } from './snapshot/replica-transfers.js';
+import { assert } from '../../base/assert.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.ts';
+import type { Version } from '../lsm/version/version.ts';
+import type { EngineParts } from './engine-parts.ts';
+import type { ShortLivedRows } from './memtables/short-lived-rows.ts';
+import type { ReplicaImporter } from './snapshot/replica-importer.ts';
+import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.ts';
+import type { ReplicaImportOptions } from './snapshot/replica-transfers.ts';
 
 /** The replicas whose rows an engine stores, and their groups. Each change is durable when its promise resolves. */
 export class StoredReplicas {

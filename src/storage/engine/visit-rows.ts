@@ -1,6 +1,6 @@
-import type { Clock } from '../../ports/clock.js';
-import { Slice } from '../../ports/slice.js';
-import type { Cursor } from '../lsm/cursor.js';
+import type { Clock } from '../../ports/clock.ts';
+import { Slice } from '../../ports/slice.ts';
+import type { Cursor } from '../lsm/cursor.ts';
 
 /** The views are valid only during the call. Returns false to end the scan. */
 type RowVisitor = (key: Uint8Array, record: Uint8Array) => boolean;

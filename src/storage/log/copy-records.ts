@@ -3,10 +3,10 @@
  * segments can use different keys, or only one of them may be encrypted. Each record is therefore decoded and encoded
  * again, and can grow or shrink by the size of an envelope.
  */
-import { bugPlanted } from '../../base/mutations.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import type { Random } from '../../ports/random.js';
-import { segmentPath } from './file-names.js';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import type { Random } from '../../ports/random.ts';
+import { segmentPath } from './file-names.ts';
 import {
   alignUp,
   finishRecord,
@@ -18,10 +18,10 @@ import {
   recordClockBound,
   recordItemCount,
   writeLogRecordHeader,
-} from './format.js';
-import { finishEncryptedRecord, recordItems, recordOverheadBytes, segmentCipher } from './record-cipher.js';
-import type { RecoveredLog } from './recovery.js';
-import type { Segment } from './segment.js';
+} from './format.ts';
+import { finishEncryptedRecord, recordItems, recordOverheadBytes, segmentCipher } from './record-cipher.ts';
+import type { RecoveredLog } from './recovery.ts';
+import type { Segment } from './segment.ts';
 
 interface CopyOptions {
   readonly directory: string;

@@ -1,9 +1,9 @@
-import { CorruptionError } from '../../base/errors.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import type { Disk } from '../../ports/disk.js';
-import { readFully } from '../../ports/file-io.js';
-import { segmentPath } from './file-names.js';
+import { CorruptionError } from '../../base/errors.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
+import { readFully } from '../../ports/file-io.ts';
+import { segmentPath } from './file-names.ts';
 import {
   alignUp,
   checksumSeed,
@@ -23,9 +23,9 @@ import {
   recordBodyBytes,
   recordItemCount,
   recordMagic,
-} from './format.js';
-import { recordItems, segmentCipher } from './record-cipher.js';
-import type { Segment } from './segment.js';
+} from './format.ts';
+import { recordItems, segmentCipher } from './record-cipher.ts';
+import type { Segment } from './segment.ts';
 
 /** An entry as the log has it. */
 export interface LoggedEntry {

@@ -1,6 +1,6 @@
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
-import { type KeyId, PLAIN, readKeyId, writeKeyId } from '../../base/key-id.js';
-import { crc32c } from '../../encoding/codec/crc32c.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
+import { type KeyId, PLAIN, readKeyId, writeKeyId } from '../../base/key-id.ts';
+import { crc32c } from '../../encoding/codec/crc32c.ts';
 
 /** Encoder and decoder of the log's bytes share these constants. The format is described in FORMAT.md. */
 const PLAIN_FORMAT = 2;

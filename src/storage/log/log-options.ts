@@ -1,19 +1,19 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { ENVELOPE_BYTES } from '../../encoding/codec/cipher.js';
-import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Disk } from '../../ports/disk.js';
-import type { LogWriter } from '../../ports/log-writer.js';
-import type { Random } from '../../ports/random.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { ENVELOPE_BYTES } from '../../encoding/codec/cipher.ts';
+import type { DirectoryKeys } from '../../encoding/codec/keyring.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
+import type { LogWriter } from '../../ports/log-writer.ts';
+import type { Random } from '../../ports/random.ts';
 import {
   alignUp,
   FIRST_RECORD_OFFSET,
   ITEM_HEADER_BYTES,
   RECORD_ALIGNMENT_BYTES,
   RECORD_HEADER_BYTES,
-} from './format.js';
-import type { LogEnd, ReplicaRange } from './segment.js';
-import type { DiskSpace } from '../space/disk-space.js';
+} from './format.ts';
+import type { LogEnd, ReplicaRange } from './segment.ts';
+import type { DiskSpace } from '../space/disk-space.ts';
 
 export interface LogOptions {
   readonly directory: string;

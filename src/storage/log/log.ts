@@ -3,16 +3,16 @@
 // appends becomes one checksummed record, which another thread syncs. A segment is released when
 // all its entries are in the tables of the LSM tree.
 
-import { assert, AssertionFailure } from '../../base/assert.js';
-import { CairnError } from '../../base/errors.js';
-import type { KeyId } from '../../base/key-id.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { failpoint } from '../../base/failpoints.js';
-import { Keyring } from '../../encoding/codec/keyring.js';
-import type { Timer } from '../../ports/clock.js';
-import type { LogWriter } from '../../ports/log-writer.js';
-import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.js';
-import { segmentPath } from './file-names.js';
+import { assert, AssertionFailure } from '../../base/assert.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { KeyId } from '../../base/key-id.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { Keyring } from '../../encoding/codec/keyring.ts';
+import type { Timer } from '../../ports/clock.ts';
+import type { LogWriter } from '../../ports/log-writer.ts';
+import { EntryReader, type EntryRequest, type LoggedEntry } from './entry-reader.ts';
+import { segmentPath } from './file-names.ts';
 import {
   alignUp,
   CHANGED_VOTE,
@@ -28,14 +28,14 @@ import {
   writePrevious,
   writeLogRecordHeader,
   writeSegmentHeader,
-} from './format.js';
-import { type LogOptions, type LogSizes, logSizes } from './log-options.js';
-import { recordOverheadBytes } from './record-cipher.js';
-import { RecordContents } from './record-contents.js';
-import type { LogRecoverySink } from './recovery.js';
-import { LogRing } from './ring.js';
-import { type HardState, isSameVote, type LogEnd, type ReplicaRange, type Segment } from './segment.js';
-import { Segments, type FlushedIndexOf } from './segments.js';
+} from './format.ts';
+import { type LogOptions, type LogSizes, logSizes } from './log-options.ts';
+import { recordOverheadBytes } from './record-cipher.ts';
+import { RecordContents } from './record-contents.ts';
+import type { LogRecoverySink } from './recovery.ts';
+import { LogRing } from './ring.ts';
+import { type HardState, isSameVote, type LogEnd, type ReplicaRange, type Segment } from './segment.ts';
+import { Segments, type FlushedIndexOf } from './segments.ts';
 import {
   CONTROL_BYTES,
   ControlArea,
@@ -44,9 +44,9 @@ import {
   WORD_NOTIFIED,
   WORD_WRITES,
   WRITE_FIGURES,
-} from './shared-area.js';
-import { endPosition, startLog, type StartedLog } from './start.js';
-import { DiskSpace, type LogUsage } from '../space/disk-space.js';
+} from './shared-area.ts';
+import { endPosition, startLog, type StartedLog } from './start.ts';
+import { DiskSpace, type LogUsage } from '../space/disk-space.ts';
 
 /** A record of this size is closed, so that the writer begins before a large loop turn ends. */
 const RECORD_FULL_BYTES = 1024 * 1024;

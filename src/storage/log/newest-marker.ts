@@ -1,8 +1,8 @@
 // A log without its newest segment looks like a log that has ended earlier. So an empty file, the *marker*, has the
 // number of the newest segment in its name. A marker that lags or is missing proves nothing, and does no harm.
 
-import { DiskError, type SyncDisk } from '../../ports/disk.js';
-import { markerPath } from './file-names.js';
+import { DiskError, type SyncDisk } from '../../ports/disk.ts';
+import { markerPath } from './file-names.ts';
 
 /** Call it only when the name of segment `to` is durable. A failure must not keep the log from being written. */
 export function moveMarker(disk: SyncDisk, directory: string, from: number, to: number): void {

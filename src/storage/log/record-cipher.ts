@@ -3,11 +3,11 @@
  * The header stays plain and the checksum covers the envelope. So torn and damaged records are
  * found as in a plain segment, and only whole records are ever decrypted.
  */
-import { ENVELOPE_BYTES, type FileCipher } from '../../encoding/codec/cipher.js';
-import { PLAIN, type KeyId } from '../../base/key-id.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import type { Random } from '../../ports/random.js';
-import { checkedHeader, finishRecord, RECORD_HEADER_BYTES, recordBodyBytes, setDurableOffset } from './format.js';
+import { ENVELOPE_BYTES, type FileCipher } from '../../encoding/codec/cipher.ts';
+import { PLAIN, type KeyId } from '../../base/key-id.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import type { Random } from '../../ports/random.ts';
+import { checkedHeader, finishRecord, RECORD_HEADER_BYTES, recordBodyBytes, setDurableOffset } from './format.ts';
 
 /** The size of a record without items under this key. */
 export function recordOverheadBytes(keyId: KeyId): number {

@@ -1,4 +1,4 @@
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
 import {
   CHANGED_VOTE,
   ITEM_ENTRY,
@@ -6,7 +6,7 @@ import {
   ITEM_HEADER_BYTES,
   itemPayloadBytes,
   readPrevious,
-} from './format.js';
+} from './format.ts';
 
 const AT_TYPE = 0;
 const AT_KIND = 1;

@@ -1,6 +1,6 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { alignUp } from './format.js';
-import { ControlArea, RECORD_SLOTS, WORD_DURABLE, WORD_PUBLISHED } from './shared-area.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { alignUp } from './format.ts';
+import { ControlArea, RECORD_SLOTS, WORD_DURABLE, WORD_PUBLISHED } from './shared-area.ts';
 
 /** Slots that only urgent items may take. */
 const URGENT_SLOTS = 64;

@@ -1,16 +1,16 @@
 // Recovery stops at damage that Raft cannot repair, and syncs what it has read. A salvage needs the opposite: every
 // record that is still valid, from files that may be on a read-only mount. This scan skips all damage and reports it.
-import { CorruptionError } from '../../base/errors.js';
-import { PLAIN, readKeyId, type KeyId } from '../../base/key-id.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import { DiskError, type SyncDisk } from '../../ports/disk.js';
-import { readSectorsSync, SECTOR_BYTES } from '../../ports/file-io.js';
-import type { LoggedEntry } from './entry-reader.js';
-import { segmentPath } from './file-names.js';
-import * as format from './format.js';
-import { recordItems, segmentCipher } from './record-cipher.js';
-import { readContents } from './record-contents.js';
-import { endPosition } from './start.js';
+import { CorruptionError } from '../../base/errors.ts';
+import { PLAIN, readKeyId, type KeyId } from '../../base/key-id.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import { DiskError, type SyncDisk } from '../../ports/disk.ts';
+import { readSectorsSync, SECTOR_BYTES } from '../../ports/file-io.ts';
+import type { LoggedEntry } from './entry-reader.ts';
+import { segmentPath } from './file-names.ts';
+import * as format from './format.ts';
+import { recordItems, segmentCipher } from './record-cipher.ts';
+import { readContents } from './record-contents.ts';
+import { endPosition } from './start.ts';
 
 export interface LogScanSink {
   /** `entry.data` is a view of the whole segment. */

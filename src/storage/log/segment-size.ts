@@ -1,8 +1,8 @@
 // The segment that is being written is the only part of the log that cannot give its space to tables. If a nearly full
 // node spent freed space on a whole segment, the node would stay full. So segments grow only as far as space is left.
 
-import type { DiskSpace } from '../space/disk-space.js';
-import type { LogSizes } from './log-options.js';
+import type { DiskSpace } from '../space/disk-space.ts';
+import type { LogSizes } from './log-options.ts';
 
 const PAGE_BYTES = 4096;
 /** The smallest new segment on a full disk: enough for first entries and votes of 256 groups. */

@@ -1,5 +1,5 @@
-import type { KeyId } from '../../base/key-id.js';
-import { FIRST_RECORD_OFFSET } from './format.js';
+import type { KeyId } from '../../base/key-id.ts';
+import { FIRST_RECORD_OFFSET } from './format.ts';
 
 /** The entries of one replica in one segment. */
 export interface ReplicaRange {

@@ -1,12 +1,12 @@
-import { assert } from '../../base/assert.js';
-import type { KeyId } from '../../base/key-id.js';
-import { bugPlanted } from '../../base/mutations.js';
-import { FIRST_RECORD_OFFSET } from './format.js';
-import type { LogOptions, LogSizes } from './log-options.js';
-import { Segment, type ReplicaRange } from './segment.js';
-import { type Spare, Spares } from './spares.js';
-import type { StartedLog } from './start.js';
-import type { DiskSpace } from '../space/disk-space.js';
+import { assert } from '../../base/assert.ts';
+import type { KeyId } from '../../base/key-id.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import { FIRST_RECORD_OFFSET } from './format.ts';
+import type { LogOptions, LogSizes } from './log-options.ts';
+import { Segment, type ReplicaRange } from './segment.ts';
+import { type Spare, Spares } from './spares.ts';
+import type { StartedLog } from './start.ts';
+import type { DiskSpace } from '../space/disk-space.ts';
 
 /** The highest flushed index of a replica; Infinity for one that is no longer alive. */
 export type FlushedIndexOf = (group: number, replicaId: number) => number;

@@ -3,10 +3,10 @@
  * therefore become a segment only if it has no data under another key. The key id in the header then applies to every
  * byte of the file (rule one-key-for-each-segment).
  */
-import type { KeyId } from '../../base/key-id.js';
-import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
-import { readFullySync } from '../../ports/file-io.js';
-import { readSegmentHeader, recordSegment, SEGMENT_HEADER_BYTES } from './format.js';
+import type { KeyId } from '../../base/key-id.ts';
+import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.ts';
+import { readFullySync } from '../../ports/file-io.ts';
+import { readSegmentHeader, recordSegment, SEGMENT_HEADER_BYTES } from './format.ts';
 
 const SLICE_BYTES = 256 * 1024;
 

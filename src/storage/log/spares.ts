@@ -1,11 +1,11 @@
-import type { KeyId } from '../../base/key-id.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Clock, Timer } from '../../ports/clock.js';
-import { type Disk, DiskError, isOutOfSpace } from '../../ports/disk.js';
-import { writeFully } from '../../ports/file-io.js';
-import { segmentPath, sparePath, unfinishedPath } from './file-names.js';
-import { affordableBytes, fittingBytes, roundDown, type SegmentSizing } from './segment-size.js';
-import type { Segment } from './segment.js';
+import type { KeyId } from '../../base/key-id.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
+import { type Disk, DiskError, isOutOfSpace } from '../../ports/disk.ts';
+import { writeFully } from '../../ports/file-io.ts';
+import { segmentPath, sparePath, unfinishedPath } from './file-names.ts';
+import { affordableBytes, fittingBytes, roundDown, type SegmentSizing } from './segment-size.ts';
+import type { Segment } from './segment.ts';
 
 /** Zeros are written in slices, so that the log's own writes find the disk free in between. */
 const FILL_SLICE_BYTES = 1024 * 1024;

@@ -1,12 +1,12 @@
-import { CorruptionError } from '../../base/errors.js';
-import { failpoint } from '../../base/failpoints.js';
-import { bugPlanted } from '../../base/mutations.js';
-import type { Keyring } from '../../encoding/codec/keyring.js';
-import { isOutOfSpace, DiskError, type SyncDisk } from '../../ports/disk.js';
-import type { Random } from '../../ports/random.js';
-import { fileSizeSync, makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
-import { copyRecords, fitsCopies } from './copy-records.js';
-import { parseLogFileName, segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import { CorruptionError } from '../../base/errors.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { bugPlanted } from '../../base/mutations.ts';
+import type { Keyring } from '../../encoding/codec/keyring.ts';
+import { isOutOfSpace, DiskError, type SyncDisk } from '../../ports/disk.ts';
+import type { Random } from '../../ports/random.ts';
+import { fileSizeSync, makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.ts';
+import { copyRecords, fitsCopies } from './copy-records.ts';
+import { parseLogFileName, segmentPath, sparePath, unfinishedPath } from './file-names.ts';
 import {
   checksumSeed,
   finishSegmentHeader,
@@ -15,13 +15,13 @@ import {
   RECORD_ALIGNMENT_BYTES,
   SEGMENT_HEADER_BYTES,
   writeSegmentHeader,
-} from './format.js';
-import type { LogOptions } from './log-options.js';
-import { moveMarker } from './newest-marker.js';
-import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
-import { type LogEnd, Segment } from './segment.js';
-import { hasOnlyKey } from './spare-keys.js';
-import { affordableBytes, fittingBytes, type SegmentSizing } from './segment-size.js';
+} from './format.ts';
+import type { LogOptions } from './log-options.ts';
+import { moveMarker } from './newest-marker.ts';
+import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.ts';
+import { type LogEnd, Segment } from './segment.ts';
+import { hasOnlyKey } from './spare-keys.ts';
+import { affordableBytes, fittingBytes, type SegmentSizing } from './segment-size.ts';
 
 const ZEROS_BYTES = 1024 * 1024;
 const POSITIONS_PER_SEGMENT = 2 ** 22;

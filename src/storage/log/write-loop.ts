@@ -1,13 +1,13 @@
-import { AssertionFailure } from '../../base/assert.js';
-import { failpoint } from '../../base/failpoints.js';
-import { ENVELOPE_BYTES, type FileCipher } from '../../encoding/codec/cipher.js';
-import { Keyring } from '../../encoding/codec/keyring.js';
-import type { SyncDisk, SyncFile } from '../../ports/disk.js';
-import { DiskError } from '../../ports/disk.js';
-import type { LogWriterJob } from '../../ports/log-writer.js';
-import { writeFullySync } from '../../ports/file-io.js';
-import type { Random } from '../../ports/random.js';
-import { segmentPath, sparePath } from './file-names.js';
+import { AssertionFailure } from '../../base/assert.ts';
+import { failpoint } from '../../base/failpoints.ts';
+import { ENVELOPE_BYTES, type FileCipher } from '../../encoding/codec/cipher.ts';
+import { Keyring } from '../../encoding/codec/keyring.ts';
+import type { SyncDisk, SyncFile } from '../../ports/disk.ts';
+import { DiskError } from '../../ports/disk.ts';
+import type { LogWriterJob } from '../../ports/log-writer.ts';
+import { writeFullySync } from '../../ports/file-io.ts';
+import type { Random } from '../../ports/random.ts';
+import { segmentPath, sparePath } from './file-names.ts';
 import {
   alignUp,
   checksumSeed,
@@ -17,9 +17,9 @@ import {
   recordBodyBytes,
   recordOffset,
   recordSegment,
-} from './format.js';
-import { moveMarker } from './newest-marker.js';
-import { finishEncryptedRecord } from './record-cipher.js';
+} from './format.ts';
+import { moveMarker } from './newest-marker.ts';
+import { finishEncryptedRecord } from './record-cipher.ts';
 import {
   ControlArea,
   NO_SPARE,
@@ -28,7 +28,7 @@ import {
   WORD_STALLED,
   WORD_NOTIFIED,
   WORD_WRITES,
-} from './shared-area.js';
+} from './shared-area.ts';
 
 /** Limits the size of one write, so that the first record of a large backlog does not wait for all the others. */
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;

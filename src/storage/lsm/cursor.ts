@@ -1,5 +1,5 @@
-import type { Revision } from '../../base/times.js';
-import type { LoadBatch } from './load-batch.js';
+import type { Revision } from '../../base/times.ts';
+import type { LoadBatch } from './load-batch.ts';
 
 /**
  * A position in an ordered run of versions: a memtable, a table, a level, or a merge of several.

@@ -1,6 +1,6 @@
-import { NO_BYTES } from '../../base/bytes.js';
-import type { Cursor } from './cursor.js';
-import { MAX_ROW_KEY_BYTES } from './row-key.js';
+import { NO_BYTES } from '../../base/bytes.ts';
+import type { Cursor } from './cursor.ts';
+import { MAX_ROW_KEY_BYTES } from './row-key.ts';
 
 /** Most keys are short. Up to this length, a loop also costs less than a view and a call of `set`. */
 const FIRST_KEY_BYTES = 64;

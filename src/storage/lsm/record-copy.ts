@@ -1,9 +1,9 @@
 // The memory of an unpinned block may be reused after the current synchronous step (rule blocks-in-use-stay-intact).
 // Code that needs a record for longer copies the record here.
 
-import { PayloadSlabs } from '../../base/payload-slabs.js';
-import { copyShared } from '../../base/shared-copy.js';
-import { MAX_REUSED_BLOCK_BYTES } from './table/block.js';
+import { PayloadSlabs } from '../../base/payload-slabs.ts';
+import { copyShared } from '../../base/shared-copy.ts';
+import { MAX_REUSED_BLOCK_BYTES } from './table/block.ts';
 
 /** An ArrayBuffer for each record would cost more than the copy. Slabs are small, as one record keeps its slab alive. */
 const slabs = new PayloadSlabs(8 * 1024);

@@ -1,7 +1,7 @@
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
-import { assert } from '../../base/assert.js';
-import { CorruptionError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.ts';
+import { assert } from '../../base/assert.ts';
+import { CorruptionError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
 
 /**
  * A record is the content of one version of a key. Log entries, memtables and tables hold the same

@@ -10,7 +10,7 @@
  *   endian. So versions of one row are ordered newest first. Internal keys are compared as (row
  *   key, trailer), never as one run of bytes, because one row key may be a prefix of another.
  */
-import type { Revision } from '../../base/times.js';
+import type { Revision } from '../../base/times.ts';
 
 export const SPACE_BYTES = 4;
 const NAMESPACES = 256;

@@ -5,10 +5,10 @@
 // use. So the ballast consists of *pieces* of several sizes, each of which can be renamed and overwritten as a table or
 // a log segment. The *start piece* is held even while space is ample, and is kept for the next start.
 
-import { Semaphore } from '../../base/semaphore.js';
-import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.js';
-import { fileSize, fileSizeSync, readFully, writeFully } from '../../ports/file-io.js';
-import type { Random } from '../../ports/random.js';
+import { Semaphore } from '../../base/semaphore.ts';
+import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.ts';
+import { fileSize, fileSizeSync, readFully, writeFully } from '../../ports/file-io.ts';
+import type { Random } from '../../ports/random.ts';
 
 /** Operators keep files named `ballast` for the same purpose, and the node must not remove those. */
 const NAME = 'cairn.ballast';

@@ -8,10 +8,10 @@
 // 3. the ballast's start piece, but only for the manifest or for a start.
 // While the disk is *exhausted*, with not a byte free, freed blocks may never come back. Files are then reused instead.
 
-import { errorMessage } from '../../base/error-message.js';
-import type { Logger } from '../../base/logger.js';
-import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.js';
-import type { Ballast } from './ballast.js';
+import { errorMessage } from '../../base/error-message.ts';
+import type { Logger } from '../../base/logger.ts';
+import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.ts';
+import type { Ballast } from './ballast.ts';
 
 /** On a small disk, the reserve is at most this share of the space that the node can use. */
 const MAX_SHARE = 1 / 3;

@@ -2,13 +2,13 @@
 // its own key list. Any node may have to take over the backup, so `backup start` checks all nodes. A node that later
 // lacks the key refuses to run the backup, and the job moves to another node (rule backups-keep-their-key). An
 // encrypted node likewise refuses to run an unencrypted backup, unless an operator has chosen `plain`.
-import { CairnError } from '../../base/errors.js';
-import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { NO_KEYS, type KeyList, type MasterKey } from '../../encoding/codec/encryption-keys.js';
-import type { EncryptionStatus } from '../../base/encryption-status.js';
-import { keyIdOf, type BackupOptions } from './plan.js';
-import { BACKUP_RPC } from './requests.js';
+import { CairnError } from '../../base/errors.ts';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { NO_KEYS, type KeyList, type MasterKey } from '../../encoding/codec/encryption-keys.ts';
+import type { EncryptionStatus } from '../../base/encryption-status.ts';
+import { keyIdOf, type BackupOptions } from './plan.ts';
+import { BACKUP_RPC } from './requests.ts';
 
 export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
   readonly encryptionKeys?: KeyList | undefined;

@@ -4,20 +4,20 @@
 // are in the backup target.
 //
 // A mirror keeps no backup. The plan of a fenced source stays, and runs again after its promotion.
-import { CairnError } from '../../base/errors.js';
-import { PLAIN, type KeyId } from '../../base/key-id.js';
-import type { SseSettings } from '../../base/s3-encryption.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { everyWhenIdle, singletonJob, type JobRun, type SingletonJob } from '../../replication/cluster/jobs.js';
-import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import type { Setting, Settings, Versioned } from '../../replication/cluster/settings.js';
-import type { Timer } from '../../ports/clock.js';
-import { randomHex } from '../../ports/random.js';
-import type { Consumer, Consumers } from '../../database/watch/consumer.js';
-import { BackupKeys, type BackupKeysOptions } from './backup-keys.js';
-import { EncryptedTarget } from './encrypted-target.js';
-import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.js';
+import { CairnError } from '../../base/errors.ts';
+import { PLAIN, type KeyId } from '../../base/key-id.ts';
+import type { SseSettings } from '../../base/s3-encryption.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { everyWhenIdle, singletonJob, type JobRun, type SingletonJob } from '../../replication/cluster/jobs.ts';
+import { RpcEndpoint } from '../../replication/cluster/leader-rpc.ts';
+import type { Setting, Settings, Versioned } from '../../replication/cluster/settings.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { randomHex } from '../../ports/random.ts';
+import type { Consumer, Consumers } from '../../database/watch/consumer.ts';
+import { BackupKeys, type BackupKeysOptions } from './backup-keys.ts';
+import { EncryptedTarget } from './encrypted-target.ts';
+import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.ts';
 import {
   BACKUP_PLAN,
   keyIdOf,
@@ -25,14 +25,14 @@ import {
   type BackupChange,
   type BackupOptions,
   type BackupPlan,
-} from './plan.js';
-import { BACKUP_RPC, type BackupRequest, type BackupResponse } from './requests.js';
-import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
-import { LeasedTarget, refuseCopy } from './write/leased-target.js';
-import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
-import { TargetReach, type TargetReachOptions } from './write/target-reach.js';
-import { DEFAULT_TUNING, LITTLE_MEMORY_TUNING, type BackupTuning } from './write/tuning.js';
-import { BACKUP_WRITERS, isOurs, nextLease, type BackupWriters, type Lease } from './write/writers.js';
+} from './plan.ts';
+import { BACKUP_RPC, type BackupRequest, type BackupResponse } from './requests.ts';
+import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.ts';
+import { LeasedTarget, refuseCopy } from './write/leased-target.ts';
+import { DEFAULT_KEEP, parseKeep } from './write/retention.ts';
+import { TargetReach, type TargetReachOptions } from './write/target-reach.ts';
+import { DEFAULT_TUNING, LITTLE_MEMORY_TUNING, type BackupTuning } from './write/tuning.ts';
+import { BACKUP_WRITERS, isOurs, nextLease, type BackupWriters, type Lease } from './write/writers.ts';
 
 export interface BackupsOptions
   extends

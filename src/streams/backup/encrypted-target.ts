@@ -4,17 +4,17 @@
 // Encrypting a file of 32 MiB at once would block the main thread for too long. So a file is encrypted in pieces, in
 // time slices. The derived key binds a piece to its file, and the associated data binds the piece to its position.
 // Decryption therefore detects truncated, reordered and exchanged pieces.
-import { CorruptionError } from '../../base/errors.js';
-import { keyIdText } from '../../base/key-id.js';
-import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.js';
-import type { MasterKey } from '../../encoding/codec/encryption-keys.js';
-import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Random } from '../../ports/random.js';
-import { quotedExcerpt } from './format/file-reader.js';
-import { LEASE, MARKER } from './format/names.js';
-import { markerAtHead, markerOf, type Owner } from './ownership.js';
-import { Slice } from '../../ports/slice.js';
+import { CorruptionError } from '../../base/errors.ts';
+import { keyIdText } from '../../base/key-id.ts';
+import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.ts';
+import type { MasterKey } from '../../encoding/codec/encryption-keys.ts';
+import type { BackupFile, BackupTarget } from '../../ports/backup-target.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import { quotedExcerpt } from './format/file-reader.ts';
+import { LEASE, MARKER } from './format/names.ts';
+import { markerAtHead, markerOf, type Owner } from './ownership.ts';
+import { Slice } from '../../ports/slice.ts';
 
 export const PIECE_BYTES = 256 << 10;
 const STORED_PIECE_BYTES = PIECE_BYTES + ENVELOPE_BYTES;

@@ -1,11 +1,11 @@
 // Two clusters that write to one backup target would mix their changes. So the first one creates a marker file with its
 // ids, and every writer checks that file before it begins. The marker also names the key of an encrypted backup, which
 // stays the same for as long as the target has files.
-import { CairnError } from '../../base/errors.js';
-import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.js';
-import type { BackupTarget } from '../../ports/backup-target.js';
-import { quotedExcerpt, objectIn } from './format/file-reader.js';
-import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from './format/names.js';
+import { CairnError } from '../../base/errors.ts';
+import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.ts';
+import type { BackupTarget } from '../../ports/backup-target.ts';
+import { quotedExcerpt, objectIn } from './format/file-reader.ts';
+import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from './format/names.ts';
 
 const ENCRYPTION = 'aes-256-gcm';
 const MAX_MARKER_BYTES = 1024;

@@ -1,8 +1,8 @@
-import { CairnError } from '../../base/errors.js';
-import { parseKeyId, type KeyId } from '../../base/key-id.js';
-import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
-import type { TargetSettings } from '../../ports/backup-target.js';
-import { DEFAULT_KEEP } from './write/retention.js';
+import { CairnError } from '../../base/errors.ts';
+import { parseKeyId, type KeyId } from '../../base/key-id.ts';
+import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.ts';
+import type { TargetSettings } from '../../ports/backup-target.ts';
+import { DEFAULT_KEEP } from './write/retention.ts';
 
 /** The cluster setting that says where the cluster keeps its backup. */
 export interface BackupPlan {

@@ -1,11 +1,11 @@
-import type { KeyId } from '../../base/key-id.js';
-import type { Revision } from '../../base/times.js';
-import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
-import type { BackupProgress } from './write/backup-run.js';
-import type { BackupOptions } from './plan.js';
-import { isLease, type Lease } from './write/writers.js';
+import type { KeyId } from '../../base/key-id.ts';
+import type { Revision } from '../../base/times.ts';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
+import type { BackupProgress } from './write/backup-run.ts';
+import type { BackupOptions } from './plan.ts';
+import { isLease, type Lease } from './write/writers.ts';
 
 export type BackupRequest =
   /** The leader of the meta group stores the plan, unless the stored one has another epoch. */

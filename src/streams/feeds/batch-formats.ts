@@ -1,12 +1,12 @@
-import { NO_STEPS, wallMsAt } from '../../base/clock-steps.js';
-import { writeChangeLine } from '../backup/format/line-writer.js';
-import { isoTime, type Revision } from '../../base/times.js';
-import { Literal, type ByteWriter } from '../../encoding/codec/items/byte-writer.js';
-import { writeListItem } from '../../encoding/codec/items/list-item.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import type { Change, ChangeKind } from '../../database/watch/change.js';
-import { writeChange } from '../../database/watch/change-json.js';
-import type { Feed } from './definition.js';
+import { NO_STEPS, wallMsAt } from '../../base/clock-steps.ts';
+import { writeChangeLine } from '../backup/format/line-writer.ts';
+import { isoTime, type Revision } from '../../base/times.ts';
+import { Literal, type ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
+import { writeListItem } from '../../encoding/codec/items/list-item.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { Change, ChangeKind } from '../../database/watch/change.ts';
+import { writeChange } from '../../database/watch/change-json.ts';
+import type { Feed } from './definition.ts';
 
 /** A batch has the changes above `after` up to `revision`. `newest` is the revision of its last change. */
 export interface BatchSpan {

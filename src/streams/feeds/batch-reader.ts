@@ -1,13 +1,13 @@
-import { prefixRange } from '../../base/key-ranges.js';
-import { errorOrThrow, type CairnError } from '../../base/errors.js';
-import { Slice } from '../../ports/slice.js';
-import type { Change } from '../../database/watch/change.js';
-import type { Watch } from '../../database/watch/watch.js';
-import type { WatchOptions } from '../../database/watch/watches.js';
-import { Batches, type Batch } from './batches.js';
-import type { Position } from './checkpoints.js';
-import type { Feed } from './definition.js';
-import type { FeedsContext } from './context.js';
+import { prefixRange } from '../../base/key-ranges.ts';
+import { errorOrThrow, type CairnError } from '../../base/errors.ts';
+import { Slice } from '../../ports/slice.ts';
+import type { Change } from '../../database/watch/change.ts';
+import type { Watch } from '../../database/watch/watch.ts';
+import type { WatchOptions } from '../../database/watch/watches.ts';
+import { Batches, type Batch } from './batches.ts';
+import type { Position } from './checkpoints.ts';
+import type { Feed } from './definition.ts';
+import type { FeedsContext } from './context.ts';
 
 /** The initial state is read in steps of this size. */
 const STATE_ITEMS = 1000;

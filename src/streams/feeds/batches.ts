@@ -4,15 +4,15 @@
 // complete. So changes are written to one buffer, and the *cut* is the last offset at which a batch may end: between
 // two revisions, or before an expiry. When the buffer exceeds the limit, the changes before the cut become a batch
 // (rule feeds-keep-transactions-whole).
-import { CairnError } from '../../base/errors.js';
-import { Fifo } from '../../base/fifo.js';
-import type { Revision } from '../../base/times.js';
-import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
-import type { ItemView } from '../../encoding/codec/versions.js';
-import { keyOf, type Change } from '../../database/watch/change.js';
-import { LINES_FORMAT, messageFormat, writeStateElement, type BatchFormat } from './batch-formats.js';
-import type { Position } from './checkpoints.js';
-import type { Feed } from './definition.js';
+import { CairnError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
+import type { Revision } from '../../base/times.ts';
+import { ByteWriter } from '../../encoding/codec/items/byte-writer.ts';
+import type { ItemView } from '../../encoding/codec/versions.ts';
+import { keyOf, type Change } from '../../database/watch/change.ts';
+import { LINES_FORMAT, messageFormat, writeStateElement, type BatchFormat } from './batch-formats.ts';
+import type { Position } from './checkpoints.ts';
+import type { Feed } from './definition.ts';
 
 export interface Batch {
   /** Null if there is nothing to send, and only the position advances. */

@@ -4,9 +4,9 @@
 // A former job owner may still report a position at any time. The sink has confirmed that position, but perhaps for a
 // run that a replay has ended, or for a deleted feed of the same name. So a checkpoint names its feed by id and run,
 // applies only to that run, and never moves back (rule feeds-are-fenced).
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
-import type { Feed, FeedDefinitions } from './definition.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.ts';
+import type { Feed, FeedDefinitions } from './definition.ts';
 
 /** The position up to which the sink has confirmed a run. */
 export interface Position {

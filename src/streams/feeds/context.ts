@@ -1,15 +1,15 @@
-import type { Consumers } from '../../database/watch/consumer.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { Setting, Settings } from '../../replication/cluster/settings.js';
-import type { Sinks } from '../../ports/sink.js';
-import type { HistoryBegin } from '../../database/reads/history-begin.js';
-import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
-import type { FeedCheckpoints } from './checkpoints.js';
-import type { FeedDefinitions } from './definition.js';
-import type { Access } from '../../database/access/access.js';
-import type { Service } from '../../database/service/service.js';
-import type { Watches } from '../../database/watch/watches.js';
-import type { FeedTuning } from './tuning.js';
+import type { Consumers } from '../../database/watch/consumer.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { Setting, Settings } from '../../replication/cluster/settings.ts';
+import type { Sinks } from '../../ports/sink.ts';
+import type { HistoryBegin } from '../../database/reads/history-begin.ts';
+import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.ts';
+import type { FeedCheckpoints } from './checkpoints.ts';
+import type { FeedDefinitions } from './definition.ts';
+import type { Access } from '../../database/access/access.ts';
+import type { Service } from '../../database/service/service.ts';
+import type { Watches } from '../../database/watch/watches.ts';
+import type { FeedTuning } from './tuning.ts';
 
 export interface FeedsOptions extends ClusterContext {
   readonly clusterId: string;

@@ -1,8 +1,8 @@
-import type { Principal } from '../../base/principal.js';
-import type { Revision } from '../../base/times.js';
-import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
-import type { SinkSpec } from '../../ports/sink.js';
-import { isSinkSpec } from './sinks/sink-spec.js';
+import type { Principal } from '../../base/principal.ts';
+import type { Revision } from '../../base/times.ts';
+import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.ts';
+import type { SinkSpec } from '../../ports/sink.ts';
+import { isSinkSpec } from './sinks/sink-spec.ts';
 
 export const MAX_FEEDS = 32;
 export const DEFAULT_BATCH_BYTES: number = 64 << 10;

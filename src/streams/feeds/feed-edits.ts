@@ -4,14 +4,14 @@
 // feed, and stored only if the feed still has that version. Otherwise it is prepared again. Each version is a random
 // id, so an edit whose response was lost can tell whether it was stored. A replay therefore increments `run` only once,
 // however often its write is retried.
-import type { Authenticator } from '../../database/access/authenticator.js';
-import type { Identity } from '../../database/access/identity.js';
-import { invalidRequest, CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { randomHex } from '../../ports/random.js';
-import type { SinkSpec } from '../../ports/sink.js';
-import { TimestampPins } from '../../database/reads/timestamp-pins.js';
-import { positionOf, type Position } from './checkpoints.js';
+import type { Authenticator } from '../../database/access/authenticator.ts';
+import type { Identity } from '../../database/access/identity.ts';
+import { invalidRequest, CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import { randomHex } from '../../ports/random.ts';
+import type { SinkSpec } from '../../ports/sink.ts';
+import { TimestampPins } from '../../database/reads/timestamp-pins.ts';
+import { positionOf, type Position } from './checkpoints.ts';
 import {
   DEFAULT_BATCH_BYTES,
   feedNamed,
@@ -23,15 +23,15 @@ import {
   type FeedRequest,
   type FeedStart,
   FEED_NAME,
-} from './definition.js';
-import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, feedUserOf } from './rights.js';
-import { claimFolder } from './sinks/file-sender.js';
-import { parseSink } from './sinks/sink-spec.js';
-import { requireFilterFeatures } from '../../encoding/json/filter/filter.js';
-import { Matcher } from '../../encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import type { FeedsContext } from './context.js';
+} from './definition.ts';
+import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, feedUserOf } from './rights.ts';
+import { claimFolder } from './sinks/file-sender.ts';
+import { parseSink } from './sinks/sink-spec.ts';
+import { requireFilterFeatures } from '../../encoding/json/filter/filter.ts';
+import { Matcher } from '../../encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import type { FeedsContext } from './context.ts';
 
 /** The result of a PUT. */
 export interface Stored {

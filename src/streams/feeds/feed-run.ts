@@ -3,21 +3,21 @@
 // One batch is in flight at a time. It is resent with the same bytes until the sink confirms it or a user skips it.
 // Only then does the position advance (rule feeds-skip-nothing). Each run has its own watch, connection and retry
 // delays, so a slow or unreachable sink delays only its own feed.
-import { errorOrThrow, type CairnError } from '../../base/errors.js';
-import type { FailedBatchJson } from '../../base/feed-json.js';
-import type { Revision } from '../../base/times.js';
-import { crc32c } from '../../encoding/codec/crc32c.js';
-import { backOffMs, succeedsWithin } from '../../ports/backoff.js';
-import { SinkError, type MessageSink } from '../../ports/sink.js';
-import { BatchReader } from './batch-reader.js';
-import type { Batch } from './batches.js';
-import { positionOf, type Checkpoint, type Position } from './checkpoints.js';
-import type { Feed, Halt } from './definition.js';
-import { isDenial, readRefusal } from './rights.js';
-import type { FeedCounters } from './status.js';
-import { ConsumerRun, type BatchSource } from '../../database/watch/consumer-run.js';
-import type { FeedsContext } from './context.js';
-import { FileSender } from './sinks/file-sender.js';
+import { errorOrThrow, type CairnError } from '../../base/errors.ts';
+import type { FailedBatchJson } from '../../base/feed-json.ts';
+import type { Revision } from '../../base/times.ts';
+import { crc32c } from '../../encoding/codec/crc32c.ts';
+import { backOffMs, succeedsWithin } from '../../ports/backoff.ts';
+import { SinkError, type MessageSink } from '../../ports/sink.ts';
+import { BatchReader } from './batch-reader.ts';
+import type { Batch } from './batches.ts';
+import { positionOf, type Checkpoint, type Position } from './checkpoints.ts';
+import type { Feed, Halt } from './definition.ts';
+import { isDenial, readRefusal } from './rights.ts';
+import type { FeedCounters } from './status.ts';
+import { ConsumerRun, type BatchSource } from '../../database/watch/consumer-run.ts';
+import type { FeedsContext } from './context.ts';
+import { FileSender } from './sinks/file-sender.ts';
 
 /** A sink of any type. */
 interface Sender extends Pick<MessageSink, 'prepare'> {

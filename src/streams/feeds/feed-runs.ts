@@ -2,14 +2,14 @@
 //
 // All feeds share one singleton job, whose plan never changes. So editing a feed restarts only that feed's run, and one
 // log entry per second stores all checkpoints.
-import { CairnError } from '../../base/errors.js';
-import { everyWhenIdle, type JobRun } from '../../replication/cluster/jobs.js';
-import type { Timer } from '../../ports/clock.js';
-import { checkpointOf, isAhead, lagMs, positionOf, withReports, type FeedCheckpoints } from './checkpoints.js';
-import { feedNamed, withFeed, type Feed, type Halt } from './definition.js';
-import { FeedRun, lostAt, type FeedRunOptions } from './feed-run.js';
-import type { FeedReport, SkipRequest } from './requests.js';
-import { isDenial } from './rights.js';
+import { CairnError } from '../../base/errors.ts';
+import { everyWhenIdle, type JobRun } from '../../replication/cluster/jobs.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { checkpointOf, isAhead, lagMs, positionOf, withReports, type FeedCheckpoints } from './checkpoints.ts';
+import { feedNamed, withFeed, type Feed, type Halt } from './definition.ts';
+import { FeedRun, lostAt, type FeedRunOptions } from './feed-run.ts';
+import type { FeedReport, SkipRequest } from './requests.ts';
+import { isDenial } from './rights.ts';
 
 export class FeedRuns implements JobRun {
   readonly done: Promise<void>;

@@ -4,20 +4,20 @@
 // has a timer.
 //
 // A mirror runs no feed. The feeds of a fenced source keep their checkpoints, and continue after its promotion.
-import type { Identity } from '../../database/access/identity.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { singletonJob, type SingletonJob } from '../../replication/cluster/jobs.js';
-import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import type { Versioned } from '../../replication/cluster/settings.js';
-import { StoredHolds, type StoredConsumer } from '../../database/watch/consumer.js';
-import { FEED_CHECKPOINTS, lagMs, positionOf } from './checkpoints.js';
-import { FEED_DEFINITIONS, feedNamed, type Feed, type FeedRequest, type FeedStart, type Halt } from './definition.js';
-import { controlled, FeedEdits, noFeed, type Stored } from './feed-edits.js';
-import { FeedRuns } from './feed-runs.js';
-import { FEEDS_RPC, type FeedsRequest, type FeedsResponse } from './requests.js';
-import { feedStatusOf, type FeedCounters, type FeedStatus } from './status.js';
-import type { FeedsContext, FeedsOptions } from './context.js';
-import { DEFAULT_FEED_TUNING } from './tuning.js';
+import type { Identity } from '../../database/access/identity.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { singletonJob, type SingletonJob } from '../../replication/cluster/jobs.ts';
+import { RpcEndpoint } from '../../replication/cluster/leader-rpc.ts';
+import type { Versioned } from '../../replication/cluster/settings.ts';
+import { StoredHolds, type StoredConsumer } from '../../database/watch/consumer.ts';
+import { FEED_CHECKPOINTS, lagMs, positionOf } from './checkpoints.ts';
+import { FEED_DEFINITIONS, feedNamed, type Feed, type FeedRequest, type FeedStart, type Halt } from './definition.ts';
+import { controlled, FeedEdits, noFeed, type Stored } from './feed-edits.ts';
+import { FeedRuns } from './feed-runs.ts';
+import { FEEDS_RPC, type FeedsRequest, type FeedsResponse } from './requests.ts';
+import { feedStatusOf, type FeedCounters, type FeedStatus } from './status.ts';
+import type { FeedsContext, FeedsOptions } from './context.ts';
+import { DEFAULT_FEED_TUNING } from './tuning.ts';
 
 export interface PutFeed extends Omit<Stored, 'feed'> {
   readonly status: FeedStatus;

@@ -1,10 +1,10 @@
-import type { FailedBatchJson } from '../../base/feed-json.js';
-import type { JobRequest } from '../../replication/cluster/jobs.js';
-import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
-import type { Versioned } from '../../replication/cluster/settings.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../replication/peers/rpc.js';
-import { isCheckpoint, type Checkpoint } from './checkpoints.js';
+import type { FailedBatchJson } from '../../base/feed-json.ts';
+import type { JobRequest } from '../../replication/cluster/jobs.ts';
+import { jsonRpc } from '../../replication/cluster/leader-rpc.ts';
+import type { Versioned } from '../../replication/cluster/settings.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../replication/peers/rpc.ts';
+import { isCheckpoint, type Checkpoint } from './checkpoints.ts';
 
 /** The job owner's current view of a feed. */
 export interface FeedReport extends Checkpoint {

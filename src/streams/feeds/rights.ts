@@ -1,9 +1,9 @@
-import { prefixRange } from '../../base/key-ranges.js';
-import type { Authenticator } from '../../database/access/authenticator.js';
-import type { Identity } from '../../database/access/identity.js';
-import { CairnError } from '../../base/errors.js';
-import { rolesField, userField } from '../../base/principal.js';
-import type { Feed } from './definition.js';
+import { prefixRange } from '../../base/key-ranges.ts';
+import type { Authenticator } from '../../database/access/authenticator.ts';
+import type { Identity } from '../../database/access/identity.ts';
+import { CairnError } from '../../base/errors.ts';
+import { rolesField, userField } from '../../base/principal.ts';
+import type { Feed } from './definition.ts';
 
 type FeedUser = Pick<Feed, 'user' | 'claim'>;
 

@@ -1,14 +1,14 @@
-import type { Identity } from '../../database/access/identity.js';
-import { errorOrThrow } from '../../base/errors.js';
-import type { FeedJson } from '../../base/feed-json.js';
-import { shownAddress } from '../../base/sink-address.js';
-import type { Revision } from '../../base/times.js';
-import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
-import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.js';
-import type { Feed } from './definition.js';
-import type { FeedsResponse } from './requests.js';
-import { prefixRefusal, feedUserOf } from './rights.js';
-import { showSink, type ShownSink } from './sinks/sink-spec.js';
+import type { Identity } from '../../database/access/identity.ts';
+import { errorOrThrow } from '../../base/errors.ts';
+import type { FeedJson } from '../../base/feed-json.ts';
+import { shownAddress } from '../../base/sink-address.ts';
+import type { Revision } from '../../base/times.ts';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.ts';
+import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.ts';
+import type { Feed } from './definition.ts';
+import type { FeedsResponse } from './requests.ts';
+import { prefixRefusal, feedUserOf } from './rights.ts';
+import { showSink, type ShownSink } from './sinks/sink-spec.ts';
 
 /** A feed as users see it. It has no secrets. */
 export interface FeedStatus extends Omit<FeedJson, 'sink' | 'filter'> {

@@ -9,17 +9,17 @@
 // which the steps of earlier replicators are rejected. A late step could otherwise restore a key that the copy has
 // deleted, or change the data of the new source.
 
-import { equalRanges, readUint53, writeUint53 } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import { ETCD_KEYS } from '../../base/etcd-keys.js';
-import type { Revision } from '../../base/times.js';
-import { applyChange, maxChangeBytes, staleRowsOf } from '../../database/commands/apply-change.js';
-import type { Outcome } from '../../database/commands/command.js';
-import { applyEtcdChange, moveAttachment } from '../../database/commands/etcd/change.js';
-import { NO_LEASE } from '../../database/commands/etcd/layout.js';
-import { EXPIRY_KEY_BYTES, writeExpiryKey } from '../../database/commands/expiry-rows.js';
-import type { IndexSet } from '../../database/commands/index-set.js';
-import { hashKey, keyName, systemKey, type Key } from '../../database/commands/key.js';
+import { equalRanges, readUint53, writeUint53 } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import { ETCD_KEYS } from '../../base/etcd-keys.ts';
+import type { Revision } from '../../base/times.ts';
+import { applyChange, maxChangeBytes, staleRowsOf } from '../../database/commands/apply-change.ts';
+import type { Outcome } from '../../database/commands/command.ts';
+import { applyEtcdChange, moveAttachment } from '../../database/commands/etcd/change.ts';
+import { NO_LEASE } from '../../database/commands/etcd/layout.ts';
+import { EXPIRY_KEY_BYTES, writeExpiryKey } from '../../database/commands/expiry-rows.ts';
+import type { IndexSet } from '../../database/commands/index-set.ts';
+import { hashKey, keyName, systemKey, type Key } from '../../database/commands/key.ts';
 import {
   NOT_HERE,
   payloadOf,
@@ -27,10 +27,10 @@ import {
   type State,
   type ValueToStore,
   type Version,
-} from '../../database/commands/state.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import { RowReader, type RowWriter } from '../../replication/groups/rows.js';
+} from '../../database/commands/state.ts';
+import type { Engine } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { RowReader, type RowWriter } from '../../replication/groups/rows.ts';
 import {
   hasEtcdFields,
   isTombstone,
@@ -39,11 +39,11 @@ import {
   recordExpiresAt,
   recordPayloadStart,
   type EtcdFields,
-} from '../../storage/lsm/record.js';
-import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { isWorthCleaning } from '../../database/writes/expiry-cleanup.js';
-import { Step, type Evaluation } from '../../database/writes/step.js';
-import { openRows } from './row-list.js';
+} from '../../storage/lsm/record.ts';
+import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { isWorthCleaning } from '../../database/writes/expiry-cleanup.ts';
+import { Step, type Evaluation } from '../../database/writes/step.ts';
+import { openRows } from './row-list.ts';
 
 interface SourceChange {
   readonly key: Key;

@@ -2,14 +2,14 @@
 // group. So every node of the mirror asks that leader for the timestamp of a linearizable read. Each node also polls
 // the leader for the newest timestamp, and for whether the source is reachable.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Revision } from '../../base/times.js';
-import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import { nextTurn } from '../../ports/slice.js';
-import type { SourceReplicator } from './source-replicator.js';
-import type { MirrorContext } from './context.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Revision } from '../../base/times.ts';
+import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { nextTurn } from '../../ports/slice.ts';
+import type { SourceReplicator } from './source-replicator.ts';
+import type { MirrorContext } from './context.ts';
 
 type ContactRequest = { readonly kind: 'instant' } | { readonly kind: 'news' };
 

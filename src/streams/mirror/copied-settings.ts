@@ -6,35 +6,35 @@
 // `database/access/copied-access.ts` and `database/schemas/copied-schemas.ts` say what is copied and what stays local.
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { Access } from '../../database/access/access.js';
-import { AUTH_CONFIG, EMPTY_CONFIG, type AuthConfig } from '../../database/access/auth-config.js';
+import type { Access } from '../../database/access/access.ts';
+import { AUTH_CONFIG, EMPTY_CONFIG, type AuthConfig } from '../../database/access/auth-config.ts';
 import {
   adoptAccess,
   exportAccess,
   isCopiedAccess,
   withRangeRules,
   type CopiedAccess,
-} from '../../database/access/copied-access.js';
-import { areClockSteps, type ClockSteps } from '../../base/clock-steps.js';
-import { CairnError } from '../../base/errors.js';
-import { PLAIN } from '../../base/key-id.js';
-import { parseJsonText } from '../../base/parse-json.js';
-import { featuresOf } from '../../base/versions.js';
-import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
-import { versionOf } from '../../replication/cluster/members/cluster-map.js';
-import type { Membership } from '../../replication/cluster/members/membership.js';
-import type { Settings } from '../../replication/cluster/settings.js';
-import { isJsonPath } from '../../encoding/json/filter/path.js';
-import type { KeyList } from '../../encoding/codec/encryption-keys.js';
+} from '../../database/access/copied-access.ts';
+import { areClockSteps, type ClockSteps } from '../../base/clock-steps.ts';
+import { CairnError } from '../../base/errors.ts';
+import { PLAIN } from '../../base/key-id.ts';
+import { parseJsonText } from '../../base/parse-json.ts';
+import { featuresOf } from '../../base/versions.ts';
+import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.ts';
+import { versionOf } from '../../replication/cluster/members/cluster-map.ts';
+import type { Membership } from '../../replication/cluster/members/membership.ts';
+import type { Settings } from '../../replication/cluster/settings.ts';
+import { isJsonPath } from '../../encoding/json/filter/path.ts';
+import type { KeyList } from '../../encoding/codec/encryption-keys.ts';
 import {
   adoptSchemas,
   exportSchemas,
   isCopiedSchemas,
   type CopiedSchemas,
-} from '../../database/schemas/copied-schemas.js';
-import { SCHEMA_SET, type SchemaSet } from '../../database/schemas/schema-set.js';
-import type { Schemas } from '../../database/schemas/schemas.js';
-import { BACKUP_PLAN } from '../backup/plan.js';
+} from '../../database/schemas/copied-schemas.ts';
+import { SCHEMA_SET, type SchemaSet } from '../../database/schemas/schema-set.ts';
+import type { Schemas } from '../../database/schemas/schemas.ts';
+import { BACKUP_PLAN } from '../backup/plan.ts';
 
 export interface CopiedSettingsOptions {
   readonly access: Pick<Access, 'latest' | 'newKey'>;

@@ -5,19 +5,19 @@
 // arrived is `deadline_exceeded`. If the source rejects the mirror itself, the error is `unavailable` too, as the
 // client can do nothing about it but ask another node.
 
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { decodeResponse } from '../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.js';
-import { encodeCommandFrame, commandOutcomeOf } from '../../database/commands/command-codec.js';
-import type { Command, Done, Outcome } from '../../database/commands/command.js';
-import { callerGone, isAbandoned } from '../../database/commands/parts.js';
-import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
-import type { Clock } from '../../ports/clock.js';
-import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
-import { ONLY_ID, unknownOutcome } from '../../database/service/routing/routed-call.js';
-import type { SourceConnection, SourceLink } from './link.js';
-import type { MirrorState } from './state.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { decodeResponse } from '../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.ts';
+import { encodeCommandFrame, commandOutcomeOf } from '../../database/commands/command-codec.ts';
+import type { Command, Done, Outcome } from '../../database/commands/command.ts';
+import { callerGone, isAbandoned } from '../../database/commands/parts.ts';
+import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.ts';
+import { ONLY_ID, unknownOutcome } from '../../database/service/routing/routed-call.ts';
+import type { SourceConnection, SourceLink } from './link.ts';
+import type { MirrorState } from './state.ts';
 
 export interface ForwardingOptions {
   readonly role: { readonly state: Pick<MirrorState, 'history' | 'divergence'> };

@@ -1,7 +1,7 @@
 // The source's authentication errors tell clients to send a header or to log in. The operator of a mirror uses
 // command-line options instead, so this file rewrites the errors to name those options.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.ts';
 
 /** The source was reached, and does not accept the mirror's token or user. */
 class Refusal extends Error {}

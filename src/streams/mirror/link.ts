@@ -2,22 +2,22 @@
 // edge may list the nodes of both clusters of a pair, so a connection is used only after its node has said that it is a
 // source.
 
-import { CairnError } from '../../base/errors.js';
-import type { Channel } from '../../client/connection/channel.js';
-import type { Endpoint } from '../../client/connection/first-channel.js';
-import { connectWithin } from '../../client/connection/learned-channel.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Channel } from '../../client/connection/channel.ts';
+import type { Endpoint } from '../../client/connection/first-channel.ts';
+import { connectWithin } from '../../client/connection/learned-channel.ts';
 import {
   encodeRequestFrame,
   errorFromWire,
   type RequestFields,
   type ResponseFields,
-} from '../../encoding/codec/client-protocol.js';
-import { sleep } from '../../ports/backoff.js';
-import type { Clock } from '../../ports/clock.js';
-import type { Network } from '../../ports/network.js';
-import { failureAt, noConnection } from './link-errors.js';
-import { PageQueue } from './page-queue.js';
-import { usableMembers, type SourceMembers } from './source-members.js';
+} from '../../encoding/codec/client-protocol.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Network } from '../../ports/network.ts';
+import { failureAt, noConnection } from './link-errors.ts';
+import { PageQueue } from './page-queue.ts';
+import { usableMembers, type SourceMembers } from './source-members.ts';
 
 /** How a mirror reaches its source, and what it follows there. */
 export interface MirrorFrom {

@@ -2,29 +2,29 @@
 // unchanged. On a mirror, writes are forwarded to the source, stale reads use the watermark, and linearizable reads use
 // a fresh read timestamp of the source.
 
-import { compareBytes } from '../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { xxHash32 } from '../../base/hash.js';
-import { prefixRange, without, type KeyRange } from '../../base/key-ranges.js';
-import { partitionOf } from '../../base/placement.js';
-import { revisionToMs, type Revision } from '../../base/times.js';
-import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
-import { ownCommand, specOf } from '../../database/commands/command-table.js';
-import type { Command, Done } from '../../database/commands/command.js';
-import type { Key } from '../../database/commands/key.js';
-import { senderRefusal } from '../../database/commands/parts.js';
-import { appendsOf, numberedRangeOf } from '../../database/commands/append.js';
-import { comparedRanges } from '../../database/commands/range-compare.js';
-import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
-import type { Group } from '../../replication/groups/group.js';
-import type { AnyRequest } from '../../encoding/json/query/request.js';
-import { isAbsentAt } from '../../storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { decodeQueryCursor } from '../../database/queries/query-cursor.js';
-import type { QueryOptions } from '../../database/queries/query-options.js';
-import { noWatermark, type Watermark } from '../../database/reads/mirror-view.js';
-import { readVersion } from '../../database/reads/read-version.js';
-import { RecordView } from '../../database/reads/record-view.js';
+import { compareBytes } from '../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { prefixRange, without, type KeyRange } from '../../base/key-ranges.ts';
+import { partitionOf } from '../../base/placement.ts';
+import { revisionToMs, type Revision } from '../../base/times.ts';
+import type { StoredVersion, VersionView } from '../../encoding/codec/versions.ts';
+import { ownCommand, specOf } from '../../database/commands/command-table.ts';
+import type { Command, Done } from '../../database/commands/command.ts';
+import type { Key } from '../../database/commands/key.ts';
+import { senderRefusal } from '../../database/commands/parts.ts';
+import { appendsOf, numberedRangeOf } from '../../database/commands/append.ts';
+import { comparedRanges } from '../../database/commands/range-compare.ts';
+import { ABSENT, BLOCKED } from '../../storage/engine/engine.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import type { AnyRequest } from '../../encoding/json/query/request.ts';
+import { isAbsentAt } from '../../storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { decodeQueryCursor } from '../../database/queries/query-cursor.ts';
+import type { QueryOptions } from '../../database/queries/query-options.ts';
+import { noWatermark, type Watermark } from '../../database/reads/mirror-view.ts';
+import { readVersion } from '../../database/reads/read-version.ts';
+import { RecordView } from '../../database/reads/record-view.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -34,17 +34,17 @@ import type {
   TryOptions,
   VersionsOptions,
   VersionsPage,
-} from '../../database/reads/scan.js';
-import type { RoutedService } from '../../database/service/routing/routed-service.js';
-import type { NodeStatus, Readiness, Service } from '../../database/service/service.js';
-import { isInRanges } from '../../database/watch/range-index.js';
-import type { Watch } from '../../database/watch/watch.js';
-import type { WatchOptions } from '../../database/watch/watches.js';
-import { Forwarding } from './forwarding.js';
-import type { Role } from './role.js';
-import { InheritedRetries } from './standby/inherited-retries.js';
-import { servedPrefixes } from './state.js';
-import type { MirrorContext } from './context.js';
+} from '../../database/reads/scan.ts';
+import type { RoutedService } from '../../database/service/routing/routed-service.ts';
+import type { NodeStatus, Readiness, Service } from '../../database/service/service.ts';
+import { isInRanges } from '../../database/watch/range-index.ts';
+import type { Watch } from '../../database/watch/watch.ts';
+import type { WatchOptions } from '../../database/watch/watches.ts';
+import { Forwarding } from './forwarding.ts';
+import type { Role } from './role.ts';
+import { InheritedRetries } from './standby/inherited-retries.ts';
+import { servedPrefixes } from './state.ts';
+import type { MirrorContext } from './context.ts';
 
 type ConsistencyOptions = Pick<ReadOptions, 'consistency' | 'minRevision'>;
 

@@ -1,32 +1,32 @@
 // Puts the parts of mirroring together on one node, and starts and stops them as the role changes. A
 // source that nobody follows runs none of them.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import type { MirrorStateName, MirrorStatusJson } from '../../base/mirror-json.js';
-import { NO_BACKUP, type PromotionJson } from '../../base/promotion-json.js';
-import { every, everyWhenIdle } from '../../replication/cluster/jobs.js';
-import type { Timer } from '../../ports/clock.js';
-import { BACKUP_PLAN } from '../backup/plan.js';
-import { Contact } from './contact.js';
-import { CopiedSettings, PLAIN_COPY } from './copied-settings.js';
-import { SourceReplicator } from './source-replicator.js';
-import { noSource } from './forwarding.js';
-import { SourceLink, type MirrorFrom } from './link.js';
-import { MirrorService } from './mirror-service.js';
-import { Partitions } from './partitions.js';
-import { PrefixChanger } from './prefix-changer.js';
-import type { Role } from './role.js';
-import { Staleness } from './staleness.js';
-import { Source } from './source.js';
-import { LivenessCheck } from './standby/liveness-check.js';
-import { RecordStore } from './standby/record-store.js';
-import { SourceCheck } from './standby/source-check.js';
-import { isSealing } from './standby/stages.js';
-import { Switchover } from './standby/switchover.js';
-import { TaskRunner, type Task } from './standby/task-runner.js';
-import { type MirrorState, servedPrefixes } from './state.js';
-import { UNRELATED } from './succession.js';
-import type { MirrorContext, MirrorOptions } from './context.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import type { MirrorStateName, MirrorStatusJson } from '../../base/mirror-json.ts';
+import { NO_BACKUP, type PromotionJson } from '../../base/promotion-json.ts';
+import { every, everyWhenIdle } from '../../replication/cluster/jobs.ts';
+import type { Timer } from '../../ports/clock.ts';
+import { BACKUP_PLAN } from '../backup/plan.ts';
+import { Contact } from './contact.ts';
+import { CopiedSettings, PLAIN_COPY } from './copied-settings.ts';
+import { SourceReplicator } from './source-replicator.ts';
+import { noSource } from './forwarding.ts';
+import { SourceLink, type MirrorFrom } from './link.ts';
+import { MirrorService } from './mirror-service.ts';
+import { Partitions } from './partitions.ts';
+import { PrefixChanger } from './prefix-changer.ts';
+import type { Role } from './role.ts';
+import { Staleness } from './staleness.ts';
+import { Source } from './source.ts';
+import { LivenessCheck } from './standby/liveness-check.ts';
+import { RecordStore } from './standby/record-store.ts';
+import { SourceCheck } from './standby/source-check.ts';
+import { isSealing } from './standby/stages.ts';
+import { Switchover } from './standby/switchover.ts';
+import { TaskRunner, type Task } from './standby/task-runner.ts';
+import { type MirrorState, servedPrefixes } from './state.ts';
+import { UNRELATED } from './succession.ts';
+import type { MirrorContext, MirrorOptions } from './context.ts';
 
 /** How soon a new leader of the meta group begins to follow. */
 const TICK_MS = 200;

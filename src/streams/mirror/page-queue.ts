@@ -1,17 +1,17 @@
 // The mirror's end of a stream of pages. The source sends pages ahead, so that a link with high latency stays busy
 // while the mirror stores earlier pages. Credit-based flow control bounds the memory of the queued pages.
 
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Channel } from '../../client/connection/channel.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Channel } from '../../client/connection/channel.ts';
 import {
   encodeRequestFrame,
   errorFromWire,
   wire,
   type RequestFields,
   type ResponseFields,
-} from '../../encoding/codec/client-protocol.js';
-import { NO_ROWS } from './row-list.js';
+} from '../../encoding/codec/client-protocol.ts';
+import { NO_ROWS } from './row-list.ts';
 
 export interface Page {
   readonly kind: 'changes' | 'copy' | 'copy-end';

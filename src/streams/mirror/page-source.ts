@@ -2,12 +2,12 @@
 // converting an expiry to milliseconds would round it. Expiry events are omitted, because the mirror derives them from
 // its own expiry index.
 
-import { CairnError } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import { keyOf, type Change } from '../../database/watch/change.js';
-import type { Watch } from '../../database/watch/watch.js';
-import type { Page } from './page-queue.js';
-import { NO_ROWS, openRows, RowList } from './row-list.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import { keyOf, type Change } from '../../database/watch/change.ts';
+import type { Watch } from '../../database/watch/watch.ts';
+import type { Page } from './page-queue.ts';
+import { NO_ROWS, openRows, RowList } from './row-list.ts';
 
 const PAGE_BYTES = 256 << 10;
 const PAGE_KEYS = 4000;

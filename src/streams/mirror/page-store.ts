@@ -7,18 +7,18 @@
 // continue at the old watermark meanwhile. The rows of a copy are not in revision order, so an interrupted copy cannot
 // be abandoned: it resumes after its last key, or starts over at a later R.
 
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { immediateSuccessor } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import { sleep } from '../../ports/backoff.js';
-import type { MirrorFields } from './link.js';
-import type { Page, PageQueue } from './page-queue.js';
-import type { Applied } from './partitions.js';
-import { prefixesAfterCopy } from './prefix-change.js';
-import { openRows } from './row-list.js';
-import type { MirrorState, StoredWatermark } from './state.js';
-import type { MirrorContext } from './context.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import { immediateSuccessor } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { MirrorFields } from './link.ts';
+import type { Page, PageQueue } from './page-queue.ts';
+import type { Applied } from './partitions.ts';
+import { prefixesAfterCopy } from './prefix-change.ts';
+import { openRows } from './row-list.ts';
+import type { MirrorState, StoredWatermark } from './state.ts';
+import type { MirrorContext } from './context.ts';
 
 export interface PageStoreOptions extends MirrorContext {
   readonly generation: () => number;

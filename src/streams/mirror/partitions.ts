@@ -1,27 +1,27 @@
 // The replicator runs on one node, but the leader of a partition may be on any node. This file has both ends of the RPC
 // that carries rows to those leaders. The RPC is idempotent, so it is retried until the request timeout.
 
-import { copyBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import { retry, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import type { Outcome } from '../../database/commands/command.js';
-import type { IndexSet } from '../../database/commands/index-set.js';
-import type { Group } from '../../replication/groups/group.js';
-import { jsonCodec, type Rpc } from '../../replication/peers/rpc.js';
-import { Backoff } from '../../ports/backoff.js';
-import type { MirrorView } from '../../database/reads/mirror-view.js';
-import type { OpenRecords } from '../../database/transactions/open-records.js';
-import type { Writer } from '../../database/writes/writer.js';
-import { ApplyStep, checkRows, type Application } from './apply-step.js';
-import { byPartition, NO_ROWS, openRows, RowList, withRows } from './row-list.js';
-import { keyName } from '../../database/commands/key.js';
-import { TOMBSTONE_RECORD } from '../../storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { Slice } from '../../ports/slice.js';
+import { copyBytes } from '../../base/bytes.ts';
+import { CairnError } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import { retry, type LeaderCalls } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import type { Outcome } from '../../database/commands/command.ts';
+import type { IndexSet } from '../../database/commands/index-set.ts';
+import type { Group } from '../../replication/groups/group.ts';
+import { jsonCodec, type Rpc } from '../../replication/peers/rpc.ts';
+import { Backoff } from '../../ports/backoff.ts';
+import type { MirrorView } from '../../database/reads/mirror-view.ts';
+import type { OpenRecords } from '../../database/transactions/open-records.ts';
+import type { Writer } from '../../database/writes/writer.ts';
+import { ApplyStep, checkRows, type Application } from './apply-step.ts';
+import { byPartition, NO_ROWS, openRows, RowList, withRows } from './row-list.ts';
+import { keyName } from '../../database/commands/key.ts';
+import { TOMBSTONE_RECORD } from '../../storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
+import { Slice } from '../../ports/slice.ts';
 
 export interface PartitionsOptions extends ClusterContext {
   readonly calls: LeaderCalls;

@@ -9,10 +9,10 @@
 //
 // This file computes the states. prefix-changer.ts begins a change, and does the purge.
 
-import { CairnError } from '../../base/errors.js';
-import type { Partitions } from './partitions.js';
-import type { Role } from './role.js';
-import { type MirrorState, type PrefixChange, servedPrefixes } from './state.js';
+import { CairnError } from '../../base/errors.ts';
+import type { Partitions } from './partitions.ts';
+import type { Role } from './role.ts';
+import { type MirrorState, type PrefixChange, servedPrefixes } from './state.ts';
 
 /** True for an edge that has not received a page yet. Also true if the edge's first copy is starting over. */
 export function isBlankEdge({ isStandby, mark, copy }: MirrorState): boolean {

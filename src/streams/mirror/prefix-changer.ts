@@ -2,13 +2,13 @@
 // when all of them have the same `--mirror-prefix`. Otherwise each new leader of a rolling restart
 // could undo the change of the leader before it.
 
-import { CairnError } from '../../base/errors.js';
-import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../encoding/codec/peer-protocol.js';
-import { afterPurge, isBlankEdge, prefixesText, withPrefixChange } from './prefix-change.js';
-import { TaskRunner, type Task } from './standby/task-runner.js';
-import type { MirrorState } from './state.js';
-import type { MirrorContext } from './context.js';
+import { CairnError } from '../../base/errors.ts';
+import { jsonRpc, RpcEndpoint } from '../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../encoding/codec/peer-protocol.ts';
+import { afterPurge, isBlankEdge, prefixesText, withPrefixChange } from './prefix-change.ts';
+import { TaskRunner, type Task } from './standby/task-runner.ts';
+import type { MirrorState } from './state.ts';
+import type { MirrorContext } from './context.ts';
 
 type PrefixRequest = { readonly kind: 'agree'; readonly prefixes: readonly string[] } | { readonly kind: 'purge' };
 

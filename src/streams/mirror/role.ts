@@ -1,21 +1,21 @@
 // Tracks whether this cluster is a source or a mirror, and configures the lower layers accordingly. A mirror executes
 // no writes, reads at its watermark, and retains the history around the watermark.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
-import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
-import { NO_JOB_HOLD, type JobHold, type MirrorRole } from '../../replication/cluster/mirror-role.js';
-import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.js';
-import { sleep } from '../../ports/backoff.js';
-import type { MirrorView } from '../../database/reads/mirror-view.js';
-import type { Writer } from '../../database/writes/writer.js';
-import type { MirrorFrom } from './link.js';
-import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.js';
-import { readHighestRevision, lastStepIn } from './apply-step.js';
-import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
-import type { Group } from '../../replication/groups/group.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import type { KeyRange } from '../../base/key-ranges.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
+import type { ClusterContext } from '../../replication/cluster/context.ts';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.ts';
+import { NO_JOB_HOLD, type JobHold, type MirrorRole } from '../../replication/cluster/mirror-role.ts';
+import { isSettingInTail, type Setting, type Settings } from '../../replication/cluster/settings.ts';
+import { sleep } from '../../ports/backoff.ts';
+import type { MirrorView } from '../../database/reads/mirror-view.ts';
+import type { Writer } from '../../database/writes/writer.ts';
+import type { MirrorFrom } from './link.ts';
+import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.ts';
+import { readHighestRevision, lastStepIn } from './apply-step.ts';
+import { unlessDamaged } from '../../replication/groups/damage-refusal.ts';
+import type { Group } from '../../replication/groups/group.ts';
 
 export interface RoleOptions extends ClusterContext {
   readonly settings: Settings;

@@ -2,12 +2,12 @@
 // (replication/groups/rows.ts). Each row has its own revision, and its record as it is stored. In a copy, a row without
 // a record says that the key has a value that the mirror has already.
 
-import { readUint32, writeUint32 } from '../../base/bytes.js';
-import { xxHash32 } from '../../base/hash.js';
-import { partitionOf } from '../../base/placement.js';
-import type { Revision } from '../../base/times.js';
-import { OWN_HEAD_BYTES, RowReader, writeOwnHead } from '../../replication/groups/rows.js';
-import { jsonCodec, type Codec } from '../../replication/peers/rpc.js';
+import { readUint32, writeUint32 } from '../../base/bytes.ts';
+import { xxHash32 } from '../../base/hash.ts';
+import { partitionOf } from '../../base/placement.ts';
+import type { Revision } from '../../base/times.ts';
+import { OWN_HEAD_BYTES, RowReader, writeOwnHead } from '../../replication/groups/rows.ts';
+import { jsonCodec, type Codec } from '../../replication/peers/rpc.ts';
 
 const FIRST_BYTES = 1024;
 export const NO_ROWS: Uint8Array = new Uint8Array(0);

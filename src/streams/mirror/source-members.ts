@@ -1,8 +1,8 @@
 // A mirror may outlive all nodes in its `--mirror-from`. So the source names its members in each heartbeat, and the
 // mirror stores their addresses, for all its nodes and across restarts.
 
-import type { Endpoint } from '../../client/connection/first-channel.js';
-import type { ResponseFields } from '../../encoding/codec/client-protocol.js';
+import type { Endpoint } from '../../client/connection/first-channel.ts';
+import type { ResponseFields } from '../../encoding/codec/client-protocol.ts';
 
 /** Each address that drops packets prolongs an attempt to connect. */
 const MAX_SOURCE_MEMBERS = 8;

@@ -3,20 +3,20 @@
 // resumes from the state in the meta group. Only the current leader can change that state, so a replicator that was
 // replaced without noticing cannot move the watermark.
 
-import { CairnError, errorOrThrow } from '../../base/errors.js';
-import type { Revision } from '../../base/times.js';
-import type { Position } from '../../replication/cluster/timelines.js';
-import { backOffMs, sleep } from '../../ports/backoff.js';
-import { followingProblem } from './link-errors.js';
-import type { SourceConnection, SourceLink } from './link.js';
-import type { PageQueue } from './page-queue.js';
-import { PageStore } from './page-store.js';
-import { isBlankEdge, takePrefixes } from './prefix-change.js';
-import { learnedMembers, type MemberFields } from './source-members.js';
-import type { Fencing } from './standby/stages.js';
-import type { Lineage, MirrorState } from './state.js';
-import { divergedWatermark, whyDiverged, whyRewound } from './succession.js';
-import type { MirrorContext } from './context.js';
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
+import type { Position } from '../../replication/cluster/timelines.ts';
+import { backOffMs, sleep } from '../../ports/backoff.ts';
+import { followingProblem } from './link-errors.ts';
+import type { SourceConnection, SourceLink } from './link.ts';
+import type { PageQueue } from './page-queue.ts';
+import { PageStore } from './page-store.ts';
+import { isBlankEdge, takePrefixes } from './prefix-change.ts';
+import { learnedMembers, type MemberFields } from './source-members.ts';
+import type { Fencing } from './standby/stages.ts';
+import type { Lineage, MirrorState } from './state.ts';
+import { divergedWatermark, whyDiverged, whyRewound } from './succession.ts';
+import type { MirrorContext } from './context.ts';
 
 interface HeartbeatResponse {
   readonly instant: Revision;

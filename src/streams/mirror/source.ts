@@ -1,24 +1,24 @@
 // Serves the requests of mirrors on a source. The only state for an edge is its open stream. All heartbeats within a
 // second share one read timestamp and one read of the settings, so many edges cost little more than one.
 
-import type { ClockStep } from '../../base/clock-steps.js';
-import type { Identity } from '../../database/access/identity.js';
-import { copyBytes } from '../../base/bytes.js';
-import { invalidRequest, CairnError, errorOrThrow } from '../../base/errors.js';
-import { revisionToMs, type Revision } from '../../base/times.js';
-import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
-import { randomHex } from '../../ports/random.js';
-import type { Watch } from '../../database/watch/watch.js';
-import type { WatchOptions } from '../../database/watch/watches.js';
-import type { MirrorAnswer, MirrorFields } from './link.js';
-import { PageSource } from './page-source.js';
-import type { Fences } from './standby/fence.js';
-import { isSealing } from './standby/stages.js';
-import { MAX_PREFIXES, rangesOf, SOURCE, type Lineage } from './state.js';
-import { StreamLimit } from './stream-limit.js';
-import type { MirrorContext } from './context.js';
-import { TimestampPins } from '../../database/reads/timestamp-pins.js';
-import type { ExportedSettings } from './copied-settings.js';
+import type { ClockStep } from '../../base/clock-steps.ts';
+import type { Identity } from '../../database/access/identity.ts';
+import { copyBytes } from '../../base/bytes.ts';
+import { invalidRequest, CairnError, errorOrThrow } from '../../base/errors.ts';
+import { revisionToMs, type Revision } from '../../base/times.ts';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.ts';
+import { randomHex } from '../../ports/random.ts';
+import type { Watch } from '../../database/watch/watch.ts';
+import type { WatchOptions } from '../../database/watch/watches.ts';
+import type { MirrorAnswer, MirrorFields } from './link.ts';
+import { PageSource } from './page-source.ts';
+import type { Fences } from './standby/fence.ts';
+import { isSealing } from './standby/stages.ts';
+import { MAX_PREFIXES, rangesOf, SOURCE, type Lineage } from './state.ts';
+import { StreamLimit } from './stream-limit.ts';
+import type { MirrorContext } from './context.ts';
+import { TimestampPins } from '../../database/reads/timestamp-pins.ts';
+import type { ExportedSettings } from './copied-settings.ts';
 
 /** A mirror whose request was admitted. */
 export interface MirrorCaller {

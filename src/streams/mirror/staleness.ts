@@ -2,9 +2,9 @@
 // sends a read timestamp and its age. The mirror subtracts that age from the time at which it sent the heartbeat. Once
 // the watermark reaches the timestamp, the mirror has every change that the source had at the resulting time.
 
-import { type Revision, revisionToMs } from '../../base/times.js';
-import type { Clock } from '../../ports/clock.js';
-import type { StoredWatermark, MirrorState } from './state.js';
+import { type Revision, revisionToMs } from '../../base/times.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { StoredWatermark, MirrorState } from './state.ts';
 
 /** The source had no change above `revision` at `asOfMs`, a time of this node's monotonic clock. */
 export interface SourceTimestamp {

@@ -1,12 +1,12 @@
 // The whole mirroring state of a cluster is one cluster setting. So the role, the watermark, a copy and a promotion
 // change atomically, and survive a restart.
 
-import { prefixRange, disjoint, type KeyRange } from '../../base/key-ranges.js';
-import type { Revision } from '../../base/times.js';
-import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
-import type { Watermark } from '../../database/reads/mirror-view.js';
-import type { SourceMembers } from './source-members.js';
-import type { Fence, FormerSource, Promotion } from './standby/stages.js';
+import { prefixRange, disjoint, type KeyRange } from '../../base/key-ranges.ts';
+import type { Revision } from '../../base/times.ts';
+import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.ts';
+import type { Watermark } from '../../database/reads/mirror-view.ts';
+import type { SourceMembers } from './source-members.ts';
+import type { Fence, FormerSource, Promotion } from './standby/stages.ts';
 
 /**
  * Identifies one sequence of changes. A rebuilt source or a promoted standby begins a new lineage. Stored data and the

@@ -1,9 +1,9 @@
 // A stream of pages may use several megabytes, far more than a client's watch, so streams have their own limit. Edges
 // and standbys are counted separately, so that edges can never lock out a standby.
 
-import { CairnError } from '../../base/errors.js';
-import { Semaphore } from '../../base/semaphore.js';
-import type { Watch } from '../../database/watch/watch.js';
+import { CairnError } from '../../base/errors.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { Watch } from '../../database/watch/watch.ts';
 
 export const MAX_EDGE_STREAMS = 2000;
 /** The stream of a lost connection stays for a minute or more, so a standby may have several. */

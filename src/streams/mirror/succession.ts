@@ -2,11 +2,11 @@
 // mirror may follow only if that lineage contains all of the mirror's changes. The same applies when the source has
 // begun a new timeline, because it may have started from an older copy of its data directory.
 
-import { REWOUND } from '../../base/mirror-json.js';
-import { shellWord } from '../../encoding/text/shell-word.js';
-import { revisionToMs, type Revision } from '../../base/times.js';
-import { isBeyond, type Position } from '../../replication/cluster/timelines.js';
-import { type Lineage, type MirrorState, type StoredWatermark, servedPrefixes } from './state.js';
+import { REWOUND } from '../../base/mirror-json.ts';
+import { shellWord } from '../../encoding/text/shell-word.ts';
+import { revisionToMs, type Revision } from '../../base/times.ts';
+import { isBeyond, type Position } from '../../replication/cluster/timelines.ts';
+import { type Lineage, type MirrorState, type StoredWatermark, servedPrefixes } from './state.ts';
 
 /**
  * The start of the divergence message for an unrelated cluster. Only the message is stored, so this must not change.

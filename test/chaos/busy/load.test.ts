@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
-import { BusyCluster } from './load.js';
-import { REQUESTS } from './requests.js';
+import { afterwards, temporaryDirectory } from '../../integration/data-directory.ts';
+import { BusyCluster } from './load.ts';
+import { REQUESTS } from './requests.ts';
 
 test('Rule busy-nodes-queue: 300 connections get no error from any data route of three nodes', async (t) => {
   const options = { nodes: 3, connections: 300, partitions: 4, requestTimeout: '60s' };

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { request, type Agent } from 'node:http';
 import { join } from 'node:path';
-import { Cluster } from '../../integration/cluster-processes.js';
-import { until } from '../../integration/data-directory.js';
-import { keepAliveAgent } from '../../integration/http-call.js';
-import { REQUESTS, userKey, type SmallRequest } from './requests.js';
+import { Cluster } from '../../integration/cluster-processes.ts';
+import { until } from '../../integration/data-directory.ts';
+import { keepAliveAgent } from '../../integration/http-call.ts';
+import { REQUESTS, userKey, type SmallRequest } from './requests.ts';
 
 export interface BusyOptions {
   readonly nodes: number;

@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { partitionCountOf } from '../partition-count.js';
-import { loadAverage, type Say } from '../reporting.js';
-import { wholeNumber } from '../whole-number.js';
-import { BusyCluster } from './load.js';
-import { REQUESTS } from './requests.js';
+import { partitionCountOf } from '../partition-count.ts';
+import { loadAverage, type Say } from '../reporting.ts';
+import { wholeNumber } from '../whole-number.ts';
+import { BusyCluster } from './load.ts';
+import { REQUESTS } from './requests.ts';
 
 const ROUTES = Object.keys(REQUESTS);
 const USAGE = `npm run chaos -- --busy [--nodes 3] [--connections 1000] [--rounds 10] [--routes A,B] [--seed K] [--partitions N]

@@ -1,8 +1,8 @@
 /** The requests whose availability a run measures, and the data that they read. No request is retried. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import type { NodePlace } from '../cluster.js';
-import { waitFor } from '../wait-for.js';
+import type { NodePlace } from '../cluster.ts';
+import { waitFor } from '../wait-for.ts';
 
 /** Together the documents have twice the size of a node's block cache. */
 export const DOCUMENTS = 4000;

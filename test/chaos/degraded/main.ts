@@ -1,17 +1,17 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Prng } from '../../../sim/prng.js';
-import { preloadObstacle } from '../../integration/preload.js';
-import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.js';
-import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.js';
-import { milliseconds } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import { buildWorld } from '../world.js';
-import { readOptions, USAGE, type DegradedOptions } from './options.js';
-import { failuresOf, tableOf } from './samples.js';
-import { Scenario } from './scenario.js';
-import { SlowDisks } from './slow-disks.js';
+import { Prng } from '../../../sim/prng.ts';
+import { preloadObstacle } from '../../integration/preload.ts';
+import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.ts';
+import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.ts';
+import { milliseconds } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import { buildWorld } from '../world.ts';
+import { readOptions, USAGE, type DegradedOptions } from './options.ts';
+import { failuresOf, tableOf } from './samples.ts';
+import { Scenario } from './scenario.ts';
+import { SlowDisks } from './slow-disks.ts';
 
 const SHOWN_FAILURES_PER_PHASE = 5;
 

@@ -1,8 +1,8 @@
 import { parseArgs } from 'node:util';
-import { partitionCountOf } from '../partition-count.js';
-import { wholeNumber } from '../whole-number.js';
-import type { DegradedFault } from './scenario.js';
-import { SLOWDOWNS } from './slowdowns.js';
+import { partitionCountOf } from '../partition-count.ts';
+import { wholeNumber } from '../whole-number.ts';
+import type { DegradedFault } from './scenario.ts';
+import { SLOWDOWNS } from './slowdowns.ts';
 
 const FAULTS = { ...SLOWDOWNS, 'flipped-bits': { what: 'bits flip in the tables of all nodes at once' } };
 /** A node exits if its disk hangs for 30 s. */

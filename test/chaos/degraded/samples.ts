@@ -1,7 +1,7 @@
 import { AssertionError } from 'node:assert';
-import type { NodePlace } from '../cluster.js';
-import { percentile, sleep } from '../system.js';
-import { CALL_NAMES, CALLS, type CallName } from './calls.js';
+import type { NodePlace } from '../cluster.ts';
+import { percentile, sleep } from '../system.ts';
+import { CALL_NAMES, CALLS, type CallName } from './calls.ts';
 
 /** Each kind of call starts five times a second. */
 const INTERVAL_MS = 200 / CALL_NAMES.length;

@@ -1,13 +1,13 @@
-import type { Prng } from '../../../sim/prng.js';
-import type { Cluster, NodePlace } from '../cluster.js';
-import { leadingMost, ledBy } from '../faults.js';
-import { FlippedByte } from '../flipped-byte.js';
-import type { Say } from '../reporting.js';
-import { milliseconds, sleep } from '../system.js';
-import { waitFor } from '../wait-for.js';
-import { DOCUMENTS, leaseLeader, prepareCalls, readDocument } from './calls.js';
-import { failuresOf, sampleDuring, type Sample } from './samples.js';
-import { SLOWDOWNS, type DegradedWorld, type End, type SlowdownName } from './slowdowns.js';
+import type { Prng } from '../../../sim/prng.ts';
+import type { Cluster, NodePlace } from '../cluster.ts';
+import { leadingMost, ledBy } from '../faults.ts';
+import { FlippedByte } from '../flipped-byte.ts';
+import type { Say } from '../reporting.ts';
+import { milliseconds, sleep } from '../system.ts';
+import { waitFor } from '../wait-for.ts';
+import { DOCUMENTS, leaseLeader, prepareCalls, readDocument } from './calls.ts';
+import { failuresOf, sampleDuring, type Sample } from './samples.ts';
+import { SLOWDOWNS, type DegradedWorld, type End, type SlowdownName } from './slowdowns.ts';
 
 export type DegradedFault = SlowdownName | 'flipped-bits';
 

@@ -1,7 +1,7 @@
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { compilePreload } from '../../integration/preload.js';
-import type { Cluster } from '../cluster.js';
+import { compilePreload } from '../../integration/preload.ts';
+import type { Cluster } from '../cluster.ts';
 
 /**
  * A delay is a symbolic link whose target is a number of milliseconds, so that it appears atomically. A delayed call

@@ -1,5 +1,5 @@
-import type { World } from '../faults.js';
-import type { SlowDisks } from './slow-disks.js';
+import type { World } from '../faults.ts';
+import type { SlowDisks } from './slow-disks.ts';
 
 export interface DegradedWorld extends World {
   readonly disks: SlowDisks;

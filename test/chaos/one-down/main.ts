@@ -1,13 +1,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Cluster } from '../cluster.js';
-import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.js';
-import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.js';
-import { ChaosViolation } from '../violation.js';
-import { buildNetwork } from '../world.js';
-import { readOptions, USAGE, type OneDownOptions } from './options.js';
-import { runTrial } from './trial.js';
+import { Cluster } from '../cluster.ts';
+import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.ts';
+import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.ts';
+import { ChaosViolation } from '../violation.ts';
+import { buildNetwork } from '../world.ts';
+import { readOptions, USAGE, type OneDownOptions } from './options.ts';
+import { runTrial } from './trial.ts';
 
 /** The default of the product. The shorter timeout of other chaos runs would free calls that wait at a cut-off node. */
 const NODE_FLAGS = ['--request-timeout', '10s'];

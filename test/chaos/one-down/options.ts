@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import { wholeNumber } from '../whole-number.js';
-import { FAULTS, ROLES, type Fault, type Role, type Timing } from './trial.js';
+import { wholeNumber } from '../whole-number.ts';
+import { FAULTS, ROLES, type Fault, type Role, type Timing } from './trial.ts';
 
 export const USAGE = `npm run chaos -- --one-down [--faults A,B] [--roles leader,follower] [--partitions 1,4] [--seconds 8] [--ignore-times]
 

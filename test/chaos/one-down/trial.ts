@@ -1,17 +1,17 @@
 // Other chaos runs judge the history and the recovery after their faults. A trial judges the service during one lasting
 // fault of one node. It runs the programs of the simulator's failover runs against real processes.
 
-import { Application } from '../../../sim/cluster/failover/application.js';
-import { startBalancer } from '../../../sim/cluster/failover/balancer.js';
-import { MAX_WAIT_MS } from '../../../sim/cluster/failover/run-failover.js';
-import { CairnClient } from '../../../src/client/index.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import type { Listener, Network } from '../../../src/ports/network.js';
-import type { Cluster } from '../cluster.js';
-import type { World } from '../faults.js';
-import { sleep } from '../system.js';
-import { waitFor } from '../wait-for.js';
+import { Application } from '../../../sim/cluster/failover/application.ts';
+import { startBalancer } from '../../../sim/cluster/failover/balancer.ts';
+import { MAX_WAIT_MS } from '../../../sim/cluster/failover/run-failover.ts';
+import { CairnClient } from '../../../src/client/index.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import type { Listener, Network } from '../../../src/ports/network.ts';
+import type { Cluster } from '../cluster.ts';
+import type { World } from '../faults.ts';
+import { sleep } from '../system.ts';
+import { waitFor } from '../wait-for.ts';
 
 export const FAULTS = {
   kill: 'kill -9',

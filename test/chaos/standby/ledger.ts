@@ -1,8 +1,8 @@
 // A right total does not show that a transfer was lost, or that it ran twice. So each transfer also
 // stores a receipt, and a snapshot is right only if its receipts explain every balance.
 
-import type { CairnClient, RangeOptions } from '../../../src/client/index.js';
-import { ChaosViolation } from '../violation.js';
+import type { CairnClient, RangeOptions } from '../../../src/client/index.ts';
+import { ChaosViolation } from '../violation.ts';
 
 export const BANK = 'bank/';
 export const ACCOUNT_PREFIX = `${BANK}accounts/`;

@@ -1,14 +1,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Prng } from '../../../sim/prng.js';
-import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.js';
-import { Geography, LINKS } from '../zones/geography.js';
-import { runInZones } from '../zones/launch.js';
-import { ZoneNetwork } from '../zones/network.js';
-import { readOptions, USAGE, type StandbyOptions } from './options.js';
-import { buildSite, runScenario } from './scenario.js';
-import { Tellers } from './tellers.js';
+import { Prng } from '../../../sim/prng.ts';
+import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.ts';
+import { Geography, LINKS } from '../zones/geography.ts';
+import { runInZones } from '../zones/launch.ts';
+import { ZoneNetwork } from '../zones/network.ts';
+import { readOptions, USAGE, type StandbyOptions } from './options.ts';
+import { buildSite, runScenario } from './scenario.ts';
+import { Tellers } from './tellers.ts';
 
 /** `npm run chaos -- --standby`. Returns the exit code. */
 export function standbyMain(parameters: readonly string[], out: Say): Promise<number> {

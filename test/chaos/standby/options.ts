@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import { partitionCountOf } from '../partition-count.js';
-import { wholeNumber } from '../whole-number.js';
+import { partitionCountOf } from '../partition-count.ts';
+import { wholeNumber } from '../whole-number.ts';
 
 const MAX_ROUND_TRIP_MS = 1000;
 const MAX_CLIENTS = 16;

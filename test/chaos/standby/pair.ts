@@ -1,12 +1,12 @@
-import type { PromotionJson } from '../../../src/base/promotion-json.js';
-import { CairnClient } from '../../../src/client/index.js';
-import { sleep } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import { audit, expectAll, RECEIPT_PREFIX, type Transfers } from './ledger.js';
-import type { Region } from './region.js';
-import { addUser, checkReadOnly, checkSettings, type Tokens } from './settings.js';
-import { isPassing, type Tellers } from './tellers.js';
-import { TIMEOUT_MS, waitFor } from '../wait-for.js';
+import type { PromotionJson } from '../../../src/base/promotion-json.ts';
+import { CairnClient } from '../../../src/client/index.ts';
+import { sleep } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import { audit, expectAll, RECEIPT_PREFIX, type Transfers } from './ledger.ts';
+import type { Region } from './region.ts';
+import { addUser, checkReadOnly, checkSettings, type Tokens } from './settings.ts';
+import { isPassing, type Tellers } from './tellers.ts';
+import { TIMEOUT_MS, waitFor } from '../wait-for.ts';
 
 /** So many transfers show that the application works. */
 const SOME_TRANSFERS = 10;

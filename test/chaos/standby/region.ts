@@ -1,10 +1,10 @@
 import { Agent } from 'node:http';
-import type { MirrorStatusJson } from '../../../src/base/mirror-json.js';
-import type { PromotionJson } from '../../../src/base/promotion-json.js';
-import { CairnClient } from '../../../src/client/index.js';
-import { call, type Answer } from '../../integration/http-call.js';
-import { ChaosViolation } from '../violation.js';
-import { TIMEOUT_MS, waitFor } from '../wait-for.js';
+import type { MirrorStatusJson } from '../../../src/base/mirror-json.ts';
+import type { PromotionJson } from '../../../src/base/promotion-json.ts';
+import { CairnClient } from '../../../src/client/index.ts';
+import { call, type Answer } from '../../integration/http-call.ts';
+import { ChaosViolation } from '../violation.ts';
+import { TIMEOUT_MS, waitFor } from '../wait-for.ts';
 
 /** It keeps no connection, so no call meets one to a node that was killed. */
 const AGENT = new Agent();

@@ -1,16 +1,16 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cluster, type NodePlace } from '../cluster.js';
-import type { Say } from '../reporting.js';
-import { milliseconds } from '../system.js';
-import { placeInNamespace } from '../world.js';
-import type { Zone } from '../zones/geography.js';
-import type { ZoneNetwork } from '../zones/network.js';
-import { TOTAL } from './ledger.js';
-import { Pair, type ForcedSwitch, type Switch } from './pair.js';
-import { Region } from './region.js';
-import { setUp } from './settings.js';
-import type { Tellers } from './tellers.js';
+import { Cluster, type NodePlace } from '../cluster.ts';
+import type { Say } from '../reporting.ts';
+import { milliseconds } from '../system.ts';
+import { placeInNamespace } from '../world.ts';
+import type { Zone } from '../zones/geography.ts';
+import type { ZoneNetwork } from '../zones/network.ts';
+import { TOTAL } from './ledger.ts';
+import { Pair, type ForcedSwitch, type Switch } from './pair.ts';
+import { Region } from './region.ts';
+import { setUp } from './settings.ts';
+import type { Tellers } from './tellers.ts';
 
 const NODES = 3;
 /** Long timeouts let six nodes share a small machine. The history outlasts the run. */

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CairnClient } from '../../../src/client/index.js';
-import { ChaosViolation } from '../violation.js';
-import { ACCOUNT_PREFIX, ACCOUNTS, BANK, OPENING_BALANCE, TOTAL, type Account } from './ledger.js';
-import type { Region } from './region.js';
-import { waitFor } from '../wait-for.js';
+import type { CairnClient } from '../../../src/client/index.ts';
+import { ChaosViolation } from '../violation.ts';
+import { ACCOUNT_PREFIX, ACCOUNTS, BANK, OPENING_BALANCE, TOTAL, type Account } from './ledger.ts';
+import type { Region } from './region.ts';
+import { waitFor } from '../wait-for.ts';
 
 const PASSWORD = 'correct horse battery';
 const INDEX = 'by-balance';

@@ -1,9 +1,9 @@
-import type { Prng } from '../../../sim/prng.js';
-import { CairnClient, DeadlineError, UnavailableError, type ClientError } from '../../../src/client/index.js';
-import { sleep } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import { ACCOUNTS, RECEIPT_PREFIX, type Account, type Receipt } from './ledger.js';
-import { waitFor } from '../wait-for.js';
+import type { Prng } from '../../../sim/prng.ts';
+import { CairnClient, DeadlineError, UnavailableError, type ClientError } from '../../../src/client/index.ts';
+import { sleep } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import { ACCOUNTS, RECEIPT_PREFIX, type Account, type Receipt } from './ledger.ts';
+import { waitFor } from '../wait-for.ts';
 
 /** Between two transfers of a teller, so that the nodes have CPU time left. */
 const PAUSE_MS = 40;

@@ -7,9 +7,9 @@ import { once } from 'node:events';
 import { request, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { CairnClient, ClientError } from '../../../src/client/index.js';
-import { keyOfEachPartition } from '../../integration/partition-keys.js';
-import { sleep } from '../system.js';
+import { CairnClient, ClientError } from '../../../src/client/index.ts';
+import { keyOfEachPartition } from '../../integration/partition-keys.ts';
+import { sleep } from '../system.ts';
 
 const ECHO_PORT = 7007;
 const STEADY_PAUSE_MS = 20;

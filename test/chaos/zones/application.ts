@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { HostNamespace } from '../host-namespace.js';
-import type { Order, Program, Reply } from './application-process.js';
+import type { HostNamespace } from '../host-namespace.ts';
+import type { Order, Program, Reply } from './application-process.ts';
 
 const PROCESS = fileURLToPath(new URL('./application-process.js', import.meta.url));
 

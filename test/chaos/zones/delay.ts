@@ -2,9 +2,9 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { findNetemObstacle } from '../host-namespace.js';
-import { run } from '../system.js';
-import { bridgeOf, otherZones, subnetOf, ZONES, type Geography } from './geography.js';
+import { findNetemObstacle } from '../host-namespace.ts';
+import { run } from '../system.ts';
+import { bridgeOf, otherZones, subnetOf, ZONES, type Geography } from './geography.ts';
 
 const PROCESS = fileURLToPath(new URL('./delay-process.js', import.meta.url));
 const DEVICE = 'delay0';

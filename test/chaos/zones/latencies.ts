@@ -1,7 +1,7 @@
-import { percentile } from '../system.js';
-import type { Figure } from './figure.js';
-import type { Zone } from './geography.js';
-import { endpointsOf, type ZoneWorld } from './world.js';
+import { percentile } from '../system.ts';
+import type { Figure } from './figure.ts';
+import type { Zone } from './geography.ts';
+import { endpointsOf, type ZoneWorld } from './world.ts';
 
 /** The most round trips that the median call may take. */
 const LIMITS = [

@@ -1,6 +1,6 @@
-import type { Say } from '../reporting.js';
-import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.js';
-import { NETWORK_NEEDS } from './network.js';
+import type { Say } from '../reporting.ts';
+import { endWithStarter, isInside, runInside, sandboxObstacle } from '../sandbox.ts';
+import { NETWORK_NEEDS } from './network.ts';
 
 /** A kind of run that needs a `ZoneNetwork`. */
 interface Mode<Options> {

@@ -1,9 +1,9 @@
-import { CairnClient } from '../../../src/client/index.js';
-import { milliseconds, sleep } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import type { Figure } from './figure.js';
-import { otherZones, type Zone } from './geography.js';
-import { endpointsOf, type ZoneWorld } from './world.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { milliseconds, sleep } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import type { Figure } from './figure.ts';
+import { otherZones, type Zone } from './geography.ts';
+import { endpointsOf, type ZoneWorld } from './world.ts';
 
 /** Rule recovery-within-5-s. */
 const SERVING_LIMIT_S = 5;

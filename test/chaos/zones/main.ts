@@ -1,14 +1,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Prng } from '../../../sim/prng.js';
-import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.js';
-import { isMissed, lineOf } from './figure.js';
-import { LINKS } from './geography.js';
-import { runInZones } from './launch.js';
-import { readOptions, USAGE, type ZoneOptions } from './options.js';
-import { Scenario } from './scenario.js';
-import { buildZoneWorld, type ZoneWorld } from './world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { brokenReport, loadAverage, withSeconds, type Say } from '../reporting.ts';
+import { isMissed, lineOf } from './figure.ts';
+import { LINKS } from './geography.ts';
+import { runInZones } from './launch.ts';
+import { readOptions, USAGE, type ZoneOptions } from './options.ts';
+import { Scenario } from './scenario.ts';
+import { buildZoneWorld, type ZoneWorld } from './world.ts';
 
 /** `npm run chaos -- --zones`. Returns the exit code. */
 export function zonesMain(parameters: readonly string[], out: Say): Promise<number> {

@@ -5,10 +5,10 @@
 // is cut off.
 
 import { writeFileSync } from 'node:fs';
-import { addBridge, addHost, type HostNamespace } from '../host-namespace.js';
-import { run } from '../system.js';
-import { DELAY_NEEDS, delayPackets } from './delay.js';
-import { bridgeOf, otherZones, subnetOf, ZONES, type Geography, type Zone } from './geography.js';
+import { addBridge, addHost, type HostNamespace } from '../host-namespace.ts';
+import { run } from '../system.ts';
+import { DELAY_NEEDS, delayPackets } from './delay.ts';
+import { bridgeOf, otherZones, subnetOf, ZONES, type Geography, type Zone } from './geography.ts';
 
 const ROUTER = 254;
 /** The rules of a cut come before those of the delay. */

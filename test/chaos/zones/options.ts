@@ -1,9 +1,9 @@
 import { parseArgs } from 'node:util';
-import { mutationOf } from '../../../sim/mutation-option.js';
-import { partitionCountOf } from '../partition-count.js';
-import { Geography, LINKS, ZONES } from './geography.js';
-import { LOSSES, type LossName } from './losses.js';
-import type { Plan } from './scenario.js';
+import { mutationOf } from '../../../sim/mutation-option.ts';
+import { partitionCountOf } from '../partition-count.ts';
+import { Geography, LINKS, ZONES } from './geography.ts';
+import { LOSSES, type LossName } from './losses.ts';
+import type { Plan } from './scenario.ts';
 
 const MAX_ROUND_TRIP_MS = 1000;
 const LOSS_NAMES = Object.keys(LOSSES) as LossName[];

@@ -1,8 +1,8 @@
-import type { ClusterStatus, PartitionEntry } from '../../../src/base/cluster-json.js';
-import type { Cluster } from '../cluster.js';
-import { sleep } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import { zoneOf, ZONES, type Zone } from './geography.js';
+import type { ClusterStatus, PartitionEntry } from '../../../src/base/cluster-json.ts';
+import type { Cluster } from '../cluster.ts';
+import { sleep } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import { zoneOf, ZONES, type Zone } from './geography.ts';
 
 const LIMIT_MS = 120_000;
 const POLL_INTERVAL_MS = 250;

@@ -1,9 +1,9 @@
-import type { ClusterStatus } from '../../../src/base/cluster-json.js';
-import type { Cluster } from '../cluster.js';
-import { sleep } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import { zoneOf } from './geography.js';
-import { settled, spreadOverZones } from './placement.js';
+import type { ClusterStatus } from '../../../src/base/cluster-json.ts';
+import type { Cluster } from '../cluster.ts';
+import { sleep } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import { zoneOf } from './geography.ts';
+import { settled, spreadOverZones } from './placement.ts';
 
 const POLL_INTERVAL_MS = 500;
 

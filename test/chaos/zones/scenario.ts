@@ -1,13 +1,13 @@
-import type { Say } from '../reporting.js';
-import { milliseconds } from '../system.js';
-import { ChaosViolation } from '../violation.js';
-import { lineOf, type Figure } from './figure.js';
-import { zoneOf, type Zone } from './geography.js';
-import { measureLatencies } from './latencies.js';
-import { beginSteadyWrites, findSteadyWrites, loseZone, type LossName } from './losses.js';
-import { ledFrom, makeLeaderZone, settled, spreadOverZones } from './placement.js';
-import { addZones } from './rolling-restart.js';
-import type { ZoneWorld } from './world.js';
+import type { Say } from '../reporting.ts';
+import { milliseconds } from '../system.ts';
+import { ChaosViolation } from '../violation.ts';
+import { lineOf, type Figure } from './figure.ts';
+import { zoneOf, type Zone } from './geography.ts';
+import { measureLatencies } from './latencies.ts';
+import { beginSteadyWrites, findSteadyWrites, loseZone, type LossName } from './losses.ts';
+import { ledFrom, makeLeaderZone, settled, spreadOverZones } from './placement.ts';
+import { addZones } from './rolling-restart.ts';
+import type { ZoneWorld } from './world.ts';
 
 /** So that replicas have something to move. */
 const BULK_BYTES = 1 << 19;

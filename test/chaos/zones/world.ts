@@ -1,11 +1,11 @@
-import type { Prng } from '../../../sim/prng.js';
-import { Cluster, type NodePlace } from '../cluster.js';
-import { Load } from '../load.js';
-import { PartitionProbes } from '../partition-probes.js';
-import { placeInNamespace } from '../world.js';
-import { Application } from './application.js';
-import { zoneOf, ZONES, type Geography, type Zone } from './geography.js';
-import { ZoneNetwork } from './network.js';
+import type { Prng } from '../../../sim/prng.ts';
+import { Cluster, type NodePlace } from '../cluster.ts';
+import { Load } from '../load.ts';
+import { PartitionProbes } from '../partition-probes.ts';
+import { placeInNamespace } from '../world.ts';
+import { Application } from './application.ts';
+import { zoneOf, ZONES, type Geography, type Zone } from './geography.ts';
+import { ZoneNetwork } from './network.ts';
 
 /** All partitions lose their leader at once. More probes would be a load that delays the elections. */
 const PROBE_AGAIN_MS = 1000;

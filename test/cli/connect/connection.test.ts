@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { loadConfig } from '../../../src/server/config/load.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
-import { runCli } from '../run-cli.js';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
+import { runCli } from '../run-cli.ts';
 
 test('when nobody listens, that is told with the address and what to check', async () => {
   const { code, out, err } = await runCli(['get', 'a', '--endpoints', '127.0.0.1:1,127.0.0.1:2']);

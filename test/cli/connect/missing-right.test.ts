@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { runCli } from '../run-cli.js';
+import { runCli } from '../run-cli.ts';
 
 test('a user who may not read the status is told the right that the whole command needs', async (t) => {
   const server = createServer((_, response) => {

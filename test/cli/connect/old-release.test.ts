@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { clusterStatus } from '../../../src/server/api/management/cluster-status.js';
-import { MemoryService } from '../../database/service/memory-service.js';
-import { startServer } from '../../server/api/binary/harness.js';
-import { runCli } from '../run-cli.js';
+import { clusterStatus } from '../../../src/server/api/management/cluster-status.ts';
+import { MemoryService } from '../../database/service/memory-service.ts';
+import { startServer } from '../../server/api/binary/harness.ts';
+import { runCli } from '../run-cli.ts';
 
 const REFUSAL = /127\.0\.0\.1:\d+: this node runs release 0\.8\.0, but 0\.9\.0 or later is required; upgrade the node/;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { localPort } from '../../../bench/runner/loopback.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { WatchedNode } from '../../server/node/watched-node.js';
-import { runCli } from '../run-cli.js';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { WatchedNode } from '../../server/node/watched-node.ts';
+import { runCli } from '../run-cli.ts';
 
 test('--url and --context go before the variables of single ports, and these before CAIRN_URL', async (t) => {
   const url = `http://127.0.0.1:${(await WatchedNode.shared()).running.httpPort}`;

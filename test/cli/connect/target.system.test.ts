@@ -5,11 +5,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { localPort } from '../../../bench/runner/loopback.js';
-import type { PortsAnswer } from '../../../src/server/api/operations/ports.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { WatchedNode } from '../../server/node/watched-node.js';
-import { runCli, type Ran } from '../run-cli.js';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import type { PortsAnswer } from '../../../src/server/api/operations/ports.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { WatchedNode } from '../../server/node/watched-node.ts';
+import { runCli, type Ran } from '../run-cli.ts';
 
 const { httpPort, managementPort, clientPort } = (await WatchedNode.shared()).running;
 const urlOf = (port: number): string => `http://127.0.0.1:${port}`;

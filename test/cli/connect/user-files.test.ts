@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.js';
-import { readPem } from '../../../src/cli/connect/fetch-node.js';
-import { readToken } from '../../../src/cli/connect/token-option.js';
-import { AwsProfile } from '../../../src/platform/backup/aws-profile.js';
-import { Certificates } from '../../../src/platform/network/certificates.js';
-import { peopledAccess } from '../../database/access/memory-access.js';
-import { startApi } from '../../server/api/http/every-route.js';
-import { startServer } from '../../server/api/binary/harness.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { runCli, type Ran } from '../run-cli.js';
+import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.ts';
+import { readPem } from '../../../src/cli/connect/fetch-node.ts';
+import { readToken } from '../../../src/cli/connect/token-option.ts';
+import { AwsProfile } from '../../../src/platform/backup/aws-profile.ts';
+import { Certificates } from '../../../src/platform/network/certificates.ts';
+import { peopledAccess } from '../../database/access/memory-access.ts';
+import { startApi } from '../../server/api/http/every-route.ts';
+import { startServer } from '../../server/api/binary/harness.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { runCli, type Ran } from '../run-cli.ts';
 
 /** A text as Notepad, PowerShell and an old Mac save it. */
 function saved(text: string): Buffer[] {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runCli } from '../run-cli.js';
+import { runCli } from '../run-cli.ts';
 
 /** Nobody listens there, so a command that runs says so and ends with exit code 6. */
 const NOBODY = '127.0.0.1:1';

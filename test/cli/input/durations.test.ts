@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import type { Command, Option } from 'commander';
-import { parseDuration } from '../../../src/base/times.js';
-import { LONGEST_TIMER_MS } from '../../../src/cli/input/numbers.js';
-import { buildProgram } from '../../../src/cli/program.js';
-import { OPTIONS } from '../../../src/server/config/options.js';
-import { loadConfig } from '../../../src/server/config/load.js';
-import { environmentName } from '../../../src/server/config/option-names.js';
+import { parseDuration } from '../../../src/base/times.ts';
+import { LONGEST_TIMER_MS } from '../../../src/cli/input/numbers.ts';
+import { buildProgram } from '../../../src/cli/program.ts';
+import { OPTIONS } from '../../../src/server/config/options.ts';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import { environmentName } from '../../../src/server/config/option-names.ts';
 
 /** An option that looks like this takes a duration. */
 const TAKES_TIME =

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { filterArgument } from '../../../src/cli/input/filter-argument.js';
+import { filterArgument } from '../../../src/cli/input/filter-argument.ts';
 
 test('an error in a filter has its position in the typed text, and the likely cause', () => {
   for (const [typed, message] of [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { repeatedFlagWarnings } from '../../../src/cli/input/repeated-flags.js';
-import { buildProgram } from '../../../src/cli/program.js';
-import { runCli } from '../run-cli.js';
+import { repeatedFlagWarnings } from '../../../src/cli/input/repeated-flags.ts';
+import { buildProgram } from '../../../src/cli/program.ts';
+import { runCli } from '../run-cli.ts';
 
 /** Gives a flag once for each text, without running the command. Returns its value and the number of warnings. */
 async function parse(line: string, ...texts: string[]): Promise<[string, number]> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { cell, clipToWidth, table } from '../../../src/cli/terminal/output.js';
+import { cell, clipToWidth, table } from '../../../src/cli/terminal/output.ts';
 
 test('a table aligns its columns by their width in a terminal', () => {
   const rows = ['東京都', 'Ko\u0308ln', '😀', 'Paris'].map((key, i) => [key, String(i)]);

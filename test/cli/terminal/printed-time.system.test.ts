@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionToMs } from '../../../src/base/times.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
-import { runCli } from '../run-cli.js';
+import { revisionToMs } from '../../../src/base/times.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
+import { runCli } from '../run-cli.ts';
 
 test('the time that log prints names its version, for each command and over HTTP', async (t) => {
   const node = await startInProcess(temporaryDirectory(t), ['--partitions', '4']);

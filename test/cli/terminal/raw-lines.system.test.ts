@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WatchedNode } from '../../server/node/watched-node.js';
-import { runCli, type Ran } from '../run-cli.js';
+import { WatchedNode } from '../../server/node/watched-node.ts';
+import { runCli, type Ran } from '../run-cli.ts';
 
 const node = await WatchedNode.shared();
 

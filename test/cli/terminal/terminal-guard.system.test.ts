@@ -5,11 +5,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { harmless } from '../../../src/cli/terminal/terminal-guard.js';
-import { CairnClient } from '../../../src/client/index.js';
-import { startServer } from '../../server/api/binary/harness.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { CTRL_C, obstacle, onTerminal } from '../on-terminal.js';
+import { harmless } from '../../../src/cli/terminal/terminal-guard.ts';
+import { CairnClient } from '../../../src/client/index.ts';
+import { startServer } from '../../server/api/binary/harness.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { CTRL_C, obstacle, onTerminal } from '../on-terminal.ts';
 
 const CAIRN = `${process.execPath} dist/src/cli/cairn.js`;
 /** A title, a colour, the C1 form of ESC [, and text from right to left. */

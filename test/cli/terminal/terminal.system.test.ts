@@ -5,11 +5,11 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SAME_REQUEST_MS } from '../../../src/cli/process/end-signals.js';
-import { startServer as startMemoryServer } from '../../server/api/binary/harness.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { FREE_PORTS, startServer } from '../../integration/server-process.js';
-import { CTRL_C, obstacle, onTerminal } from '../on-terminal.js';
+import { SAME_REQUEST_MS } from '../../../src/cli/process/end-signals.ts';
+import { startServer as startMemoryServer } from '../../server/api/binary/harness.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { FREE_PORTS, startServer } from '../../integration/server-process.ts';
+import { CTRL_C, obstacle, onTerminal } from '../on-terminal.ts';
 
 test('npm start on a terminal: "ready" with a command that works; one Ctrl-C is a clean end', async (t) => {
   if (obstacle !== false) return t.skip(obstacle);

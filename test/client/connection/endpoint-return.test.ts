@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { errorResponse, ScriptedCluster } from '../scripted-cluster.js';
+import { errorResponse, ScriptedCluster } from '../scripted-cluster.ts';
 
 /** The ways in which a client comes to leave n1. */
 const FAILURES = {

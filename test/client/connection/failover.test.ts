@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import { CairnClient, DeadlineError, UnavailableError, type ClientOptions } from '../../../src/client/index.js';
-import { encodeResponseFrame } from '../../../src/encoding/codec/client-protocol.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../../server/api/binary/harness.js';
-import { errorResponse, ScriptedCluster } from '../scripted-cluster.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { CairnClient, DeadlineError, UnavailableError, type ClientOptions } from '../../../src/client/index.ts';
+import { encodeResponseFrame } from '../../../src/encoding/codec/client-protocol.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { ManualClock, startServer } from '../../server/api/binary/harness.ts';
+import { errorResponse, ScriptedCluster } from '../scripted-cluster.ts';
 
 const HELLO = encodeResponseFrame({
   id: 1,

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { hashKey } from '../../../src/database/commands/key.js';
+import { hashKey } from '../../../src/database/commands/key.ts';
 import { test, type TestContext } from 'node:test';
-import { tryBatch } from '../../../src/client/bulk.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import { CairnClient } from '../../../src/client/index.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { peopledAccess, type MemoryAccess } from '../../database/access/memory-access.js';
-import { startServer, type Running } from '../../server/api/binary/harness.js';
+import { tryBatch } from '../../../src/client/bulk.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { CairnClient } from '../../../src/client/index.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { peopledAccess, type MemoryAccess } from '../../database/access/memory-access.ts';
+import { startServer, type Running } from '../../server/api/binary/harness.ts';
 
 const PARTITIONS = 64;
 const KEYS = Array.from({ length: 40 }, (_, i) => `key:${i}`);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import type { ClientOptions } from '../../../src/client/options.js';
-import { answerNotKept } from '../../../src/database/writes/idempotency/recorded-answer.js';
+import { Prng } from '../../../sim/prng.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import type { ClientOptions } from '../../../src/client/options.ts';
+import { answerNotKept } from '../../../src/database/writes/idempotency/recorded-answer.ts';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
@@ -14,15 +14,15 @@ import {
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../../src/encoding/codec/frame.js';
-import type { Connection } from '../../../src/ports/network.js';
-import { keyOfEachPartition } from '../../integration/partition-keys.js';
-import { uniform } from '../../../sim/ports/delay.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { SimNetwork } from '../../../sim/ports/sim-network.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
+} from '../../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../../src/encoding/codec/frame.ts';
+import type { Connection } from '../../../src/ports/network.ts';
+import { keyOfEachPartition } from '../../integration/partition-keys.ts';
+import { uniform } from '../../../sim/ports/delay.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { SimNetwork } from '../../../sim/ports/sim-network.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
 
 const PORT = 9090;
 const WITNESS_IDLE_MS = 31_000;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { uniform } from '../../../sim/ports/delay.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { SimNetwork } from '../../../sim/ports/sim-network.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
-import { Prng } from '../../../sim/prng.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import { AuthError, UnavailableError, type ClientOptions, type WatchOptions } from '../../../src/client/index.js';
+import { uniform } from '../../../sim/ports/delay.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { SimNetwork } from '../../../sim/ports/sim-network.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { AuthError, UnavailableError, type ClientOptions, type WatchOptions } from '../../../src/client/index.ts';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
@@ -17,10 +17,10 @@ import {
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../../src/encoding/codec/frame.js';
-import type { Connection } from '../../../src/ports/network.js';
-import { SourceLink } from '../../../src/streams/mirror/link.js';
+} from '../../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../../src/encoding/codec/frame.ts';
+import type { Connection } from '../../../src/ports/network.ts';
+import { SourceLink } from '../../../src/streams/mirror/link.ts';
 
 const PORT = 9090;
 const HOSTS = ['n1', 'n2', 'n3', 'n4'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ScriptedCluster } from '../scripted-cluster.js';
+import { ScriptedCluster } from '../scripted-cluster.ts';
 
 const REFUSAL = {
   code: 'not_implemented',

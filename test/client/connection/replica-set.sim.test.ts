@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { uniform } from '../../../sim/ports/delay.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { SimNetwork } from '../../../sim/ports/sim-network.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
-import { Prng } from '../../../sim/prng.js';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import { partitionOfRange } from '../../../src/base/placement.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import { STALL_MS } from '../../../src/client/connection/replica-probes.js';
-import { BUSY_CALLS, BUSY_SCANS } from '../../../src/client/connection/replica-set.js';
+import { uniform } from '../../../sim/ports/delay.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { SimNetwork } from '../../../sim/ports/sim-network.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import { partitionOfRange } from '../../../src/base/placement.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { STALL_MS } from '../../../src/client/connection/replica-probes.ts';
+import { BUSY_CALLS, BUSY_SCANS } from '../../../src/client/connection/replica-set.ts';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
@@ -20,9 +20,9 @@ import {
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../../src/encoding/codec/frame.js';
-import type { Connection } from '../../../src/ports/network.js';
+} from '../../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../../src/encoding/codec/frame.ts';
+import type { Connection } from '../../../src/ports/network.ts';
 
 const PORT = 9090;
 const NODES = ['n1', 'n2', 'n3'];

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CALLS_OF } from '../../../src/client/calls.js';
-import type { ClientOptions } from '../../../src/client/options.js';
-import { wire, type ResponseFields } from '../../../src/encoding/codec/client-protocol.js';
-import { errorResponse, ScriptedCluster } from '../scripted-cluster.js';
+import { CALLS_OF } from '../../../src/client/calls.ts';
+import type { ClientOptions } from '../../../src/client/options.ts';
+import { wire, type ResponseFields } from '../../../src/encoding/codec/client-protocol.ts';
+import { errorResponse, ScriptedCluster } from '../scripted-cluster.ts';
 
 /** n1 is the client's node, and holds all its calls. n2 leads. */
 async function stalledAtN1(options: Partial<ClientOptions> = {}): Promise<ScriptedCluster> {

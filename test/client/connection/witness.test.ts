@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ScriptedCluster } from '../scripted-cluster.js';
+import { ScriptedCluster } from '../scripted-cluster.ts';
 
 test('a witness that lacks a leader is replaced by another node', async () => {
   const cluster = new ScriptedCluster({ routing: false });

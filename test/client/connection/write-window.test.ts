@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BinaryClient } from '../../../src/client/client.js';
-import { WriteWindow } from '../../../src/client/connection/write-window.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { ManualClock, startServer } from '../../server/api/binary/harness.js';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { WriteWindow } from '../../../src/client/connection/write-window.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { ManualClock, startServer } from '../../server/api/binary/harness.ts';
 
 const MAX_IN_FLIGHT = 100;
 const WINDOW = MAX_IN_FLIGHT - 16;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../sim/prng.js';
-import { UnavailableError } from '../../../src/client/errors.js';
-import type { LockCalls } from '../../../src/client/locks/lock-calls.js';
-import { Locks } from '../../../src/client/locks/locks.js';
-import type { TxnCompare, TxnOperation, TxnRequest, WatchOptions } from '../../../src/client/options.js';
-import type { TxnAnswer, TxnResult, WatchEvent } from '../../../src/client/results.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
+import { Prng } from '../../../sim/prng.ts';
+import { UnavailableError } from '../../../src/client/errors.ts';
+import type { LockCalls } from '../../../src/client/locks/lock-calls.ts';
+import { Locks } from '../../../src/client/locks/locks.ts';
+import type { TxnCompare, TxnOperation, TxnRequest, WatchOptions } from '../../../src/client/options.ts';
+import type { TxnAnswer, TxnResult, WatchEvent } from '../../../src/client/results.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
 
 interface Stored {
   readonly value: unknown;

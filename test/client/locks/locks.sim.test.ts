@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LockHeldError, LockLostError } from '../../../src/client/errors.js';
-import type { HeldLock } from '../../../src/client/results.js';
-import { LockWorld, NO_FAULTS, type Program } from './lock-world.js';
+import { LockHeldError, LockLostError } from '../../../src/client/errors.ts';
+import type { HeldLock } from '../../../src/client/results.ts';
+import { LockWorld, NO_FAULTS, type Program } from './lock-world.ts';
 
 const SEEDS = 8;
 const TTL = { ttlSeconds: 10 };

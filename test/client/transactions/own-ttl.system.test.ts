@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WatchedNode } from '../../server/node/watched-node.js';
+import { WatchedNode } from '../../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 

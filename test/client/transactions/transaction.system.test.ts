@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { BinaryClient } from '../../../src/client/client.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
 import {
   CairnClient,
   ConflictError,
   DeadlineError,
   InvalidRequestError,
   type Transaction,
-} from '../../../src/client/index.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { ManualClock, startServer } from '../../server/api/binary/harness.js';
-import type { MemoryService } from '../../database/service/memory-service.js';
+} from '../../../src/client/index.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { ManualClock, startServer } from '../../server/api/binary/harness.ts';
+import type { MemoryService } from '../../database/service/memory-service.ts';
 
 async function clientOf(t: TestContext): Promise<{ client: CairnClient; service: MemoryService }> {
   const { server, service } = await startServer(t);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Sample } from '../../../src/client/management/bodies.js';
-import { combinedSamples } from '../../../src/console/cluster/combined-samples.js';
+import type { Sample } from '../../../src/client/management/bodies.ts';
+import { combinedSamples } from '../../../src/console/cluster/combined-samples.ts';
 
 function sample(second: number, value: number, latency: number | null = value): Sample {
   return {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { ClusterStatus, NodeEntry, NodeStatuses } from '../../../src/base/cluster-json.js';
-import { clusterState, healthOf, upgradeAdvice } from '../../../src/console/cluster/health.js';
+import type { ClusterStatus, NodeEntry, NodeStatuses } from '../../../src/base/cluster-json.ts';
+import { clusterState, healthOf, upgradeAdvice } from '../../../src/console/cluster/health.ts';
 
 const IDS = ['n1', 'n2', 'n3'];
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { joining, type Joining } from '../../../src/console/cluster/join-command.js';
+import { joining, type Joining } from '../../../src/console/cluster/join-command.ts';
 
 function joiningAt(page: string, ...addresses: string[]): Joining {
   const nodes = addresses.map((address, i) => {

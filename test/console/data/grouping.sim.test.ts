@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { groupsOf, isStillShown, levelOf, nameOf } from '../../../src/console/data/grouping.js';
-import { compareKeys } from '../../../src/console/data/key-order.js';
+import { groupsOf, isStillShown, levelOf, nameOf } from '../../../src/console/data/grouping.ts';
+import { compareKeys } from '../../../src/console/data/key-order.ts';
 
 /** What a node answers for a range with a delimiter. */
 function page(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { momentAfter, momentBefore, type Mark } from '../../../src/console/data/time-steps.js';
+import { momentAfter, momentBefore, type Mark } from '../../../src/console/data/time-steps.ts';
 
 const MS = 4096;
 const mark = (ms: number, kind: Mark['kind'], key: string): Mark => ({ revision: ms * MS, kind, key });

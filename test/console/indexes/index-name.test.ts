@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { proposedName } from '../../../src/console/indexes/index-name.js';
+import { proposedName } from '../../../src/console/indexes/index-name.ts';
 
 test('a proposed name says what the index has, and is free', () => {
   const definition = { prefix: 'order:', fields: ['status', 'address.city', 'tags[]'] };

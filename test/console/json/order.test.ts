@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { compareJson, survivesDoubles } from '../../../src/console/json/order.js';
+import { compareJson, survivesDoubles } from '../../../src/console/json/order.ts';
 
 test('JSON is ordered as a query sorts it, by every digit', () => {
   const ascending = [

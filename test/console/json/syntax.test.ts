@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { syntaxProblem } from '../../../src/console/json/syntax.js';
+import { syntaxProblem } from '../../../src/console/json/syntax.ts';
 
 const WRONG: readonly (readonly [text: string, at: number, message: string])[] = [
   ['', 0, 'expected a value, found the end of the text'],

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { compact, elements, exactText, indented, members, pointerFinder } from '../../../src/console/json/text.js';
+import { compact, elements, exactText, indented, members, pointerFinder } from '../../../src/console/json/text.ts';
 
 test('numbers keep every digit when a value is shown and stored again', () => {
   const text = '{"id":12345678901234567890,"price":1.10,"small":1e-7}';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { cellOf, fieldsOf, shapeOf, titleOf } from '../../../src/console/query/cells.js';
-import { columnsOf, MAX_COLUMNS } from '../../../src/encoding/text/table-columns.js';
+import { cellOf, fieldsOf, shapeOf, titleOf } from '../../../src/console/query/cells.ts';
+import { columnsOf, MAX_COLUMNS } from '../../../src/encoding/text/table-columns.ts';
 
 test('a cell keeps the digits of a number, and the quotes of a string that looks like something else', () => {
   const same = ['9007199254740993', '1.10', '1e400', 'null', '"7"', '"null"', '""', '" a"', '"[1]"', '{"a": 1.0}'];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { nextSort, parsePathList, pathListText, pathOf, pathsIn } from '../../../src/console/query/paths.js';
-import { parsePath } from '../../../src/encoding/json/filter/path.js';
+import { nextSort, parsePathList, pathListText, pathOf, pathsIn } from '../../../src/console/query/paths.ts';
+import { parsePath } from '../../../src/encoding/json/filter/path.ts';
 
 const TEXT = fc.string({ unit: fc.constantFrom(...'a.-$/~01[] ,"\\\n'.split(''), '\ud800'), maxLength: 4 });
 

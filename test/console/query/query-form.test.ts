@@ -8,8 +8,8 @@ import {
   formProblemOf,
   requestOf,
   type QueryForm,
-} from '../../../src/console/query/query-form.js';
-import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
+} from '../../../src/console/query/query-form.ts';
+import { parseAggregate } from '../../../src/encoding/json/query/parse-request.ts';
 
 const FORM: QueryForm = {
   mode: 'aggregate',

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
-import { fileEntries } from '../../../src/console/transfer/file-entries.js';
-import { fileText } from '../../../src/console/transfer/file-text.js';
-import { planImport, type ImportPlan } from '../../../src/console/transfer/import-plan.js';
+import { fileEntries } from '../../../src/console/transfer/file-entries.ts';
+import { fileText } from '../../../src/console/transfer/file-text.ts';
+import { planImport, type ImportPlan } from '../../../src/console/transfer/import-plan.ts';
 
 async function pairsOf(text: AsyncGenerator<Uint8Array>): Promise<unknown[]> {
   const pairs = [];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { AuthConfig } from '../../../src/database/access/auth-config.js';
-import type { Identity } from '../../../src/database/access/identity.js';
-import { memoryAccess, peopledAccess } from './memory-access.js';
-import { AUDIENCE, FOREIGN_KEYS, foreignToken, ISSUER } from './strange-tokens.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { AuthConfig } from '../../../src/database/access/auth-config.ts';
+import type { Identity } from '../../../src/database/access/identity.ts';
+import { memoryAccess, peopledAccess } from './memory-access.ts';
+import { AUDIENCE, FOREIGN_KEYS, foreignToken, ISSUER } from './strange-tokens.ts';
 
 const key = (text: string): Uint8Array => Buffer.from(text);
 

@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { CairnClient } from '../../../src/client/index.js';
-import { startFixture } from '../../server/api/http/http-fixture.js';
-import { startServer } from '../../server/api/binary/harness.js';
-import { runCli } from '../../cli/run-cli.js';
-import type { MemoryService } from '../service/memory-service.js';
-import { put } from '../../../sim/writing.js';
-import { peopledAccess, type MemoryAccess } from './memory-access.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { startFixture } from '../../server/api/http/http-fixture.ts';
+import { startServer } from '../../server/api/binary/harness.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import type { MemoryService } from '../service/memory-service.ts';
+import { put } from '../../../sim/writing.ts';
+import { peopledAccess, type MemoryAccess } from './memory-access.ts';
 
 /** Deletes the keys that begin with `b`, as ann. Resolves with their number, or with the code of the error. */
 type Deleter = (revision?: number) => Promise<number | string>;

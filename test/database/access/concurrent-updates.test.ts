@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('Rule access-updates-are-atomic: each concurrent update of a role takes effect exactly once', async (t) => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
 
 /** Restarts a node whose tables are damaged. Resolves with whether it wants to know who sends a request. */
 async function wantsTokens(hasUsers = true): Promise<boolean> {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
 import { test, type TestContext } from 'node:test';
-import type { CairnError } from '../../../src/base/errors.js';
-import { userField } from '../../../src/base/principal.js';
-import { JwtKeys } from '../../../src/platform/secrets/jwt-keys.js';
-import { LogLines } from '../../server/api/log-lines.js';
-import { afterwards, until } from '../../integration/data-directory.js';
-import { IssuerKey, startJwksServer, type JwksServer } from './jwks-server.js';
-import { peopledAccess, type MemoryAccess } from './memory-access.js';
-import { AUDIENCE, ISSUER, made } from './strange-tokens.js';
+import type { CairnError } from '../../../src/base/errors.ts';
+import { userField } from '../../../src/base/principal.ts';
+import { JwtKeys } from '../../../src/platform/secrets/jwt-keys.ts';
+import { LogLines } from '../../server/api/log-lines.ts';
+import { afterwards, until } from '../../integration/data-directory.ts';
+import { IssuerKey, startJwksServer, type JwksServer } from './jwks-server.ts';
+import { peopledAccess, type MemoryAccess } from './memory-access.ts';
+import { AUDIENCE, ISSUER, made } from './strange-tokens.ts';
 
 const first = new IssuerKey('first');
 const second = new IssuerKey('second');

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { AccessFreshness, type AccessFreshnessOptions } from '../../../src/database/access/freshness.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { peopledAccess } from './memory-access.js';
+import { AccessFreshness, type AccessFreshnessOptions } from '../../../src/database/access/freshness.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { peopledAccess } from './memory-access.ts';
 
 test('a node asks again at once when the leader changed while it looked for changes of rights', async () => {
   const { clock, scheduler } = SimMachine.first(new Prng(1));

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
-import { afterwards } from '../../integration/data-directory.js';
-import { AUDIENCE, ISSUER, made } from './strange-tokens.js';
+import { afterwards } from '../../integration/data-directory.ts';
+import { AUDIENCE, ISSUER, made } from './strange-tokens.ts';
 
 /** A key of an identity provider. */
 export class IssuerKey {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Logins } from '../../../src/database/access/logins.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { ADMIN_PASSWORD, peopledAccess, PLAIN_PASSWORDS } from './memory-access.js';
+import { Logins } from '../../../src/database/access/logins.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { ADMIN_PASSWORD, peopledAccess, PLAIN_PASSWORDS } from './memory-access.ts';
 
 function countedLogins(): { logins: Logins; checked: string[]; access: ReturnType<typeof peopledAccess> } {
   const access = peopledAccess();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Role } from '../../../src/base/roles.js';
-import { changed } from '../../../src/database/access/auth-config.js';
-import { peopledAccess } from './memory-access.js';
+import type { Role } from '../../../src/base/roles.ts';
+import { changed } from '../../../src/database/access/auth-config.ts';
+import { peopledAccess } from './memory-access.ts';
 
 function roleOf(name: string): Role {
   return { name, allow: [{ prefix: `tenants/${name}/`, rights: ['read', 'write'] }], rateLimit: '1000/s' };

@@ -1,11 +1,11 @@
 import { randomFillSync } from 'node:crypto';
-import type { Access } from '../../../src/database/access/access.js';
-import { changed, type AccessChange, type AuthConfig } from '../../../src/database/access/auth-config.js';
-import { Authenticator, type AuthenticatorOptions } from '../../../src/database/access/authenticator.js';
-import { Logins } from '../../../src/database/access/logins.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import type { Passwords } from '../../../src/ports/passwords.js';
-import type { AccessCalls, RecordedChange } from '../../../src/server/api/operations/management/calls.js';
+import type { Access } from '../../../src/database/access/access.ts';
+import { changed, type AccessChange, type AuthConfig } from '../../../src/database/access/auth-config.ts';
+import { Authenticator, type AuthenticatorOptions } from '../../../src/database/access/authenticator.ts';
+import { Logins } from '../../../src/database/access/logins.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import type { Passwords } from '../../../src/ports/passwords.ts';
+import type { AccessCalls, RecordedChange } from '../../../src/server/api/operations/management/calls.ts';
 
 /** Quick, and not secret. */
 export const PLAIN_PASSWORDS: Passwords = {

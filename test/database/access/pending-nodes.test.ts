@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('a change of users names the nodes that do not know it, and authentication stays off until they do', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });

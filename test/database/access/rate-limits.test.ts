@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Grants } from '../../../src/database/access/grants.js';
-import { RateLimit, RateLimits } from '../../../src/database/access/rate-limits.js';
-import type { Role } from '../../../src/base/roles.js';
+import { Grants } from '../../../src/database/access/grants.ts';
+import { RateLimit, RateLimits } from '../../../src/database/access/rate-limits.ts';
+import type { Role } from '../../../src/base/roles.ts';
 
 /** How many of so many requests pass at this moment. */
 function passed(limits: RateLimits, network: string, nowMs: number, requests: number): number {

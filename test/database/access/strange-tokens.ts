@@ -1,6 +1,6 @@
 import { createHmac, createPublicKey, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
-import type { VerifyingKey } from '../../../src/encoding/codec/jwks.js';
-import type { MemoryAccess } from './memory-access.js';
+import type { VerifyingKey } from '../../../src/encoding/codec/jwks.ts';
+import type { MemoryAccess } from './memory-access.ts';
 
 export const ISSUER = 'https://login.example';
 export const AUDIENCE = 'cairn';

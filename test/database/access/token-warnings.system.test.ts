@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clusterFindings } from '../../../src/cli/commands/admin/doctor-cluster.js';
-import { DAY_MS } from '../../../src/database/access/auth-config.js';
-import { runCli } from '../../cli/run-cli.js';
-import { GuardedNode } from '../../server/node/guarded-node.js';
+import { clusterFindings } from '../../../src/cli/commands/admin/doctor-cluster.ts';
+import { DAY_MS } from '../../../src/database/access/auth-config.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import { GuardedNode } from '../../server/node/guarded-node.ts';
 
 test('the metrics, the status and doctor show when a token in use expires, but not whose token it is', async (t) => {
   const node = await GuardedNode.start(t);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { DAY_MS } from '../../../src/database/access/auth-config.js';
-import type { Identity } from '../../../src/database/access/identity.js';
-import { monitorTokens } from '../../../src/server/node/monitors.js';
-import { startApi } from '../../server/api/http/every-route.js';
-import { runCli } from '../../cli/run-cli.js';
-import { peopledAccess, type MemoryAccess } from './memory-access.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { DAY_MS } from '../../../src/database/access/auth-config.ts';
+import type { Identity } from '../../../src/database/access/identity.ts';
+import { monitorTokens } from '../../../src/server/node/monitors.ts';
+import { startApi } from '../../server/api/http/every-route.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import { peopledAccess, type MemoryAccess } from './memory-access.ts';
 
 function create(access: MemoryAccess, id: string, days: number, note = ''): Identity {
   const expiresAtMs = access.now + days * DAY_MS;

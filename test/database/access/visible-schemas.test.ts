@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startFixture } from '../../server/api/http/http-fixture.js';
-import { peopledAccess } from './memory-access.js';
+import { startFixture } from '../../server/api/http/http-fixture.ts';
+import { peopledAccess } from './memory-access.ts';
 
 test('a user sees only the schemas of prefixes under which it may read or write', async (t) => {
   const access = peopledAccess();

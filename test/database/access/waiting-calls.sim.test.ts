@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { batch, put, putOperation, write, written } from '../../../sim/writing.js';
-import type { Txn } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { plainPut } from '../../../src/database/commands/put.js';
-import { bytes, KvWorld, message } from '../etcd/kv-world.js';
-import { peopledAccess } from './memory-access.js';
-import { rightsOf, WITHDRAWALS, type Withdrawal } from './withdrawals.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { batch, put, putOperation, write, written } from '../../../sim/writing.ts';
+import type { Txn } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
+import { bytes, KvWorld, message } from '../etcd/kv-world.ts';
+import { peopledAccess } from './memory-access.ts';
+import { rightsOf, WITHDRAWALS, type Withdrawal } from './withdrawals.ts';
 
 const PARTITIONS = 2;
 

@@ -1,4 +1,4 @@
-import { peopledAccess, type MemoryAccess } from './memory-access.js';
+import { peopledAccess, type MemoryAccess } from './memory-access.ts';
 
 /** A client that may read and write all keys, until `withdraw` is called. */
 export interface Withdrawal {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { write } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { KeyRange } from '../../../src/base/key-ranges.js';
-import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
-import type { Answer, Outcome, Txn } from '../../../src/database/commands/command.js';
-import { TXN_SPEC } from '../../../src/database/commands/txn.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { JsonScanner } from '../../../src/encoding/codec/json-scan.js';
-import { parseTxn } from '../../../src/server/api/http/request/txn-json.js';
-import { answered, PARTITIONS, TxnWorld } from '../transactions/txn-world.js';
+import { write } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { KeyRange } from '../../../src/base/key-ranges.ts';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.ts';
+import type { Answer, Outcome, Txn } from '../../../src/database/commands/command.ts';
+import { TXN_SPEC } from '../../../src/database/commands/txn.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { JsonScanner } from '../../../src/encoding/codec/json-scan.ts';
+import { parseTxn } from '../../../src/server/api/http/request/txn-json.ts';
+import { answered, PARTITIONS, TxnWorld } from '../transactions/txn-world.ts';
 
 const [PREFIX, COUNTER] = ['room:{7}:message:', 'room:{7}:last'];
 const APPEND = { op: 'append', prefix: PREFIX, counter: COUNTER, value: 'Hi' };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.js';
-import { encodeCommandFrame, type CommandFields } from '../../../src/database/commands/command-codec.js';
-import { decodedCommand } from '../../server/api/binary/decoded-command.js';
+import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.ts';
+import { encodeCommandFrame, type CommandFields } from '../../../src/database/commands/command-codec.ts';
+import { decodedCommand } from '../../server/api/binary/decoded-command.ts';
 
 test('a leader takes every ttl that another node has taken from a client', () => {
   for (const ttl of [{ fractionalTtlSeconds: 0.25 }, { ttlSeconds: 1e9 }, { ttlSeconds: 0xffff_ffff }]) {

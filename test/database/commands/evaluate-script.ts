@@ -1,10 +1,10 @@
-import { REVISIONS_PER_MS, revisionToMs } from '../../../src/base/times.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { isTombstone } from '../../../src/storage/lsm/record.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { EXPIRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
-import { storedVersion } from '../../../src/database/reads/record-view.js';
+import { REVISIONS_PER_MS, revisionToMs } from '../../../src/base/times.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { isTombstone } from '../../../src/storage/lsm/record.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { EXPIRIES, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { RowReader, RowWriter } from '../../../src/replication/groups/rows.ts';
+import { storedVersion } from '../../../src/database/reads/record-view.ts';
 import type {
   BatchOperation,
   Command,
@@ -18,13 +18,13 @@ import type {
   Put,
   Txn,
   TxnOperation,
-} from '../../../src/database/commands/command.js';
-import type { Condition } from '../../../src/database/commands/condition.js';
-import { problemOf, specOf } from '../../../src/database/commands/command-table.js';
-import { NOT_HERE, type State, type Version } from '../../../src/database/commands/state.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import type { StoredVersion } from '../../../src/encoding/codec/versions.js';
-import { PLAIN_STATE } from './plain-state.js';
+} from '../../../src/database/commands/command.ts';
+import type { Condition } from '../../../src/database/commands/condition.ts';
+import { problemOf, specOf } from '../../../src/database/commands/command-table.ts';
+import { NOT_HERE, type State, type Version } from '../../../src/database/commands/state.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import type { StoredVersion } from '../../../src/encoding/codec/versions.ts';
+import { PLAIN_STATE } from './plain-state.ts';
 
 /** The revision at which everything is evaluated. */
 const NOW = 1_000_000 * REVISIONS_PER_MS;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
-import { runScript } from './evaluate-script.js';
+import { runScript } from './evaluate-script.ts';
 
 /**
  * CAIRN_REWRITE=1 writes the actual outcomes into the scripts. Read the difference before you

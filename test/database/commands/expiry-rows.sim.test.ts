@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { IndexSet } from '../../../src/database/commands/index-set.js';
-import { RowWriter } from '../../../src/replication/groups/rows.js';
-import { ApplyStep } from '../../../src/streams/mirror/apply-step.js';
-import { EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import type { TxnOperation } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { answered, TxnWorld } from '../transactions/txn-world.js';
-import { batch, deletionOf, put, putOf, remove, write } from '../../../sim/writing.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import { IndexSet } from '../../../src/database/commands/index-set.ts';
+import { RowWriter } from '../../../src/replication/groups/rows.ts';
+import { ApplyStep } from '../../../src/streams/mirror/apply-step.ts';
+import { EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import type { TxnOperation } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { answered, TxnWorld } from '../transactions/txn-world.ts';
+import { batch, deletionOf, put, putOf, remove, write } from '../../../sim/writing.ts';
 
 /** How many the node has in all partitions. */
 async function expiryRows(node: Host): Promise<number> {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Index, IndexRows } from '../../../src/database/commands/index-rows.js';
-import { IndexSet } from '../../../src/database/commands/index-set.js';
-import type { Operand } from '../../../src/encoding/json/filter/filter.js';
-import { operandKey } from '../../../src/encoding/json/filter/order-key.js';
+import { Index, IndexRows } from '../../../src/database/commands/index-rows.ts';
+import { IndexSet } from '../../../src/database/commands/index-set.ts';
+import type { Operand } from '../../../src/encoding/json/filter/filter.ts';
+import { operandKey } from '../../../src/encoding/json/filter/order-key.ts';
 
 const hex = (...parts: Uint8Array[]): string => Buffer.concat(parts).toString('hex');
 

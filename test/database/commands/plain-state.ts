@@ -1,4 +1,4 @@
-import type { IndexUpkeep, State } from '../../../src/database/commands/state.js';
+import type { IndexUpkeep, State } from '../../../src/database/commands/state.ts';
 
 const NO_INDEXES: IndexUpkeep = {
   rowCount: 0,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { repeatedKeys } from '../../../src/database/commands/repeated-keys.js';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { repeatedKeys } from '../../../src/database/commands/repeated-keys.ts';
 
 test('each key that came before is found, and no other, also when hashes are equal', async () => {
   const names = fc.array(fc.integer({ min: 0, max: 300 }).map(String), { maxLength: 200, size: 'max' });

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import type { Command, Compare, Outcome, Patch, Txn } from '../../../src/database/commands/command.js';
-import { problemOf, specOf } from '../../../src/database/commands/command-table.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
-import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { irregularText } from '../../encoding/json/costly-pattern.js';
-import { PLAIN_STATE } from './plain-state.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import type { Command, Compare, Outcome, Patch, Txn } from '../../../src/database/commands/command.ts';
+import { problemOf, specOf } from '../../../src/database/commands/command-table.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import { RowReader, RowWriter } from '../../../src/replication/groups/rows.ts';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { irregularText } from '../../encoding/json/costly-pattern.ts';
+import { PLAIN_STATE } from './plain-state.ts';
 
 const LIMITS = { maxValueBytes: 16 << 20, maxEntryBytes: 17 << 20 };
 

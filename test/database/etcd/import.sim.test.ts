@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../src/encoding/codec/etcd-messages.js';
-import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
-import { changes, complete, LEASE } from '../../cli/commands/etcd/keyspace-node.js';
-import { LeaseWorld } from './leases/lease-world.js';
-import { ALL, span, WatchClient } from './watch/watch-world.js';
+import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../src/encoding/codec/etcd-messages.ts';
+import type { Fields } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { changes, complete, LEASE } from '../../cli/commands/etcd/keyspace-node.ts';
+import { LeaseWorld } from './leases/lease-world.ts';
+import { ALL, span, WatchClient } from './watch/watch-world.ts';
 
 const BEGIN = { importStep: { action: IMPORT_ACTION.begin, source: 'e1' } };
 const ABORT = { importStep: { action: IMPORT_ACTION.abort } };

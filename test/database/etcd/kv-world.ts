@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Host } from '../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { EtcdMessages, RangeResponse } from '../../../src/encoding/codec/etcd-messages.js';
-import { withDefaults, type Fields } from '../../../src/encoding/codec/etcd-protocol.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { EtcdMessages, RangeResponse } from '../../../src/encoding/codec/etcd-messages.ts';
+import { withDefaults, type Fields } from '../../../src/encoding/codec/etcd-protocol.ts';
 
 export const PARTITIONS = 4;
 export const bytes = (text: string) => Buffer.from(text);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { bytes, EVERYTHING, keysIn, KvWorld, message, text } from './kv-world.js';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { bytes, EVERYTHING, keysIn, KvWorld, message, text } from './kv-world.ts';
 
 afterEach(() => {
   mock.restoreAll();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { writeWithinBudget } from '../../../src/database/etcd/write-responses.js';
-import { COMPARE_RESULT, COMPARE_TARGET, SORT_ORDER } from '../../../src/encoding/codec/etcd-messages.js';
-import { decodeEtcd } from '../../../src/encoding/codec/etcd-protocol.js';
-import { bytes, EVERYTHING, keysIn, KvWorld, message, text } from './kv-world.js';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import { writeWithinBudget } from '../../../src/database/etcd/write-responses.ts';
+import { COMPARE_RESULT, COMPARE_TARGET, SORT_ORDER } from '../../../src/encoding/codec/etcd-messages.ts';
+import { decodeEtcd } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { bytes, EVERYTHING, keysIn, KvWorld, message, text } from './kv-world.ts';
 
 const numbered = (i: number) => `k${String(i).padStart(4, '0')}`;
 const FIRST_PAGE = { ...EVERYTHING, limit: 1 };

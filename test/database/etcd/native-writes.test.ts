@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { batch, deletionOf, mergeWhole, put, putOperation, remove, write, written } from '../../../sim/writing.js';
-import type { TxnOperation } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { LATEST } from '../../../src/storage/lsm/row-key.js';
-import { bytes, EVERYTHING, keysIn, KvWorld, PARTITIONS, text } from './kv-world.js';
+import { batch, deletionOf, mergeWhole, put, putOperation, remove, write, written } from '../../../sim/writing.ts';
+import type { TxnOperation } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { LATEST } from '../../../src/storage/lsm/row-key.ts';
+import { bytes, EVERYTHING, keysIn, KvWorld, PARTITIONS, text } from './kv-world.ts';
 
 const keyOf = (name: string) => hashKey(bytes(name), PARTITIONS);
 

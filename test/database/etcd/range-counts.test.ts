@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MAX_LISTS, RangeCounts, type KeyCounter } from '../../../src/database/etcd/range-counts.js';
-import type { Group } from '../../../src/replication/groups/group.js';
+import { MAX_LISTS, RangeCounts, type KeyCounter } from '../../../src/database/etcd/range-counts.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
 
 const NO_REPLICA = { appliedRevision: 0, onApplied() {} } as unknown as Group;
 const from = (start: number, end = 100) => ({ startKey: Uint8Array.of(start), endKey: Uint8Array.of(end) });

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deletionOf, put, putOf, putOperation, write, written } from '../../../sim/writing.js';
-import { etcdPartition } from '../../../src/base/etcd-keys.js';
-import type { Txn, TxnOperation } from '../../../src/database/commands/command.js';
-import { LiveAttempt } from '../../../src/database/transactions/attempt.js';
-import { txnPartsOf } from '../../../src/database/commands/txn-parts.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { EVERYTHING, keysIn, KvWorld, PARTITIONS } from './kv-world.js';
+import { deletionOf, put, putOf, putOperation, write, written } from '../../../sim/writing.ts';
+import { etcdPartition } from '../../../src/base/etcd-keys.ts';
+import type { Txn, TxnOperation } from '../../../src/database/commands/command.ts';
+import { LiveAttempt } from '../../../src/database/transactions/attempt.ts';
+import { txnPartsOf } from '../../../src/database/commands/txn-parts.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { EVERYTHING, keysIn, KvWorld, PARTITIONS } from './kv-world.ts';
 
 const OTHER_PARTITION = (etcdPartition(PARTITIONS) + 1) % PARTITIONS;
 const set = (key: string, value = '2') => putOperation(PARTITIONS, key, value);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseIndexDefinition } from '../../../src/database/index-catalog/index-definitions.js';
-import { SCHEMA_SET, withIndex, withoutIndex, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
-import { invalidQueryAt } from '../../encoding/json/invalid-query.js';
+import { parseIndexDefinition } from '../../../src/database/index-catalog/index-definitions.ts';
+import { SCHEMA_SET, withIndex, withoutIndex, type SchemaSet } from '../../../src/database/schemas/schema-set.ts';
+import { invalidQueryAt } from '../../encoding/json/invalid-query.ts';
 
 test('a wrong definition is refused with the place of the fault', () => {
   const wrong: readonly (readonly [unknown, string])[] = [

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { IndexPage } from '../../../src/database/indexes/index-page.js';
-import { BuildStep, RemovalStep } from '../../../src/database/indexes/index-steps.js';
-import { MAX_BUILD_PARSED_BYTES } from '../../../src/database/writes/index-changes.js';
-import type { Evaluation } from '../../../src/database/writes/step.js';
-import { StoredRows } from '../../../src/database/writes/stored-rows.js';
-import { deletionOf } from '../../../sim/writing.js';
-import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
-import { progressRowCount } from './stored-rows.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { IndexPage } from '../../../src/database/indexes/index-page.ts';
+import { BuildStep, RemovalStep } from '../../../src/database/indexes/index-steps.ts';
+import { MAX_BUILD_PARSED_BYTES } from '../../../src/database/writes/index-changes.ts';
+import type { Evaluation } from '../../../src/database/writes/step.ts';
+import { StoredRows } from '../../../src/database/writes/stored-rows.ts';
+import { deletionOf } from '../../../sim/writing.ts';
+import { hold, IndexWorld, PARTITIONS, reset } from './index-world.ts';
+import { progressRowCount } from './stored-rows.ts';
 
 afterEach(reset);
 

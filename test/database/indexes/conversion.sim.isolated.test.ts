@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { putOperation, write } from '../../../sim/writing.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
-import type { Answer } from '../../../src/database/commands/command.js';
-import { BuildStep } from '../../../src/database/indexes/index-steps.js';
-import { FilteredWriteStep } from '../../../src/database/service/filtered-write.js';
-import { parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { createIndexes, ROOMY } from '../queries/planner/indexed-world.js';
-import { keysOf, PARTITIONS, query, QueryWorld } from '../queries/query-world.js';
-import { hold, reset } from './index-world.js';
+import { putOperation, write } from '../../../sim/writing.ts';
+import { FEATURE_VERSIONS } from '../../../src/base/versions.ts';
+import type { Answer } from '../../../src/database/commands/command.ts';
+import { BuildStep } from '../../../src/database/indexes/index-steps.ts';
+import { FilteredWriteStep } from '../../../src/database/service/filtered-write.ts';
+import { parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { createIndexes, ROOMY } from '../queries/planner/indexed-world.ts';
+import { keysOf, PARTITIONS, query, QueryWorld } from '../queries/query-world.ts';
+import { hold, reset } from './index-world.ts';
 
 afterEach(reset);
 

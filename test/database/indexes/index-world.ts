@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import type { Revision } from '../../../src/base/times.js';
-import type { Answer, Command, Outcome } from '../../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
-import type { Step } from '../../../src/database/writes/step.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { putOf, write, type PutOptions } from '../../../sim/writing.js';
-import { neededRows, storedRows, type ReplicaAt } from './stored-rows.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import type { Revision } from '../../../src/base/times.ts';
+import type { Answer, Command, Outcome } from '../../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { ResolveStep } from '../../../src/database/transactions/resolve-step.ts';
+import type { Step } from '../../../src/database/writes/step.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { putOf, write, type PutOptions } from '../../../sim/writing.ts';
+import { neededRows, storedRows, type ReplicaAt } from './stored-rows.ts';
 
 export const PARTITIONS = 2;
 

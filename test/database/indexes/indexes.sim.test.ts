@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { IndexWorld } from './index-world.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { IndexWorld } from './index-world.ts';
 
 const BY_STATUS = { prefix: 'order:', fields: ['status', 'tags[]'] };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Pacer } from '../../../src/database/indexes/pacer.js';
-import type { Clock } from '../../../src/ports/clock.js';
+import { Pacer } from '../../../src/database/indexes/pacer.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
 
 const EVALUATION_MS = 2;
 

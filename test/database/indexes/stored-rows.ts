@@ -1,10 +1,10 @@
-import type { Revision } from '../../../src/base/times.js';
-import { IndexRows, indexStart, keyOfIndexRow, type Index } from '../../../src/database/commands/index-rows.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../../src/storage/lsm/record.js';
-import { INDEXES, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import type { Revision } from '../../../src/base/times.ts';
+import { IndexRows, indexStart, keyOfIndexRow, type Index } from '../../../src/database/commands/index-rows.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../../src/storage/lsm/record.ts';
+import { INDEXES, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 
 /** A replica at an instant. */
 export interface ReplicaAt {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import type { Txn } from '../../../src/database/commands/command.js';
-import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
-import { BuildStep } from '../../../src/database/indexes/index-steps.js';
-import { putOf, write, type PutOptions } from '../../../sim/writing.js';
-import { keysOf, query } from '../queries/query-world.js';
-import { hold, holdResolves, IndexWorld, keyOf, PARTITIONS, reset } from './index-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import type { Txn } from '../../../src/database/commands/command.ts';
+import { rangeCompareOf } from '../../../src/database/commands/range-compare.ts';
+import { BuildStep } from '../../../src/database/indexes/index-steps.ts';
+import { putOf, write, type PutOptions } from '../../../sim/writing.ts';
+import { keysOf, query } from '../queries/query-world.ts';
+import { hold, holdResolves, IndexWorld, keyOf, PARTITIONS, reset } from './index-world.ts';
 
 afterEach(reset);
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Command, Patch, TxnOperation } from '../../../src/database/commands/command.js';
-import { IndexRows } from '../../../src/database/commands/index-rows.js';
-import { BLOCKED } from '../../../src/storage/engine/engine.js';
-import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { batch, deletionOf, keyed, named, put, putOf, putOperation, write } from '../../../sim/writing.js';
-import { IndexWorld, keyOf, PARTITIONS, reset } from './index-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Command, Patch, TxnOperation } from '../../../src/database/commands/command.ts';
+import { IndexRows } from '../../../src/database/commands/index-rows.ts';
+import { BLOCKED } from '../../../src/storage/engine/engine.ts';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { batch, deletionOf, keyed, named, put, putOf, putOperation, write } from '../../../sim/writing.ts';
+import { IndexWorld, keyOf, PARTITIONS, reset } from './index-world.ts';
 
 afterEach(reset);
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { BestItems, MAX_QUERY_PAGE_BYTES } from '../../../src/database/queries/best-items.js';
-import { RankView } from '../../../src/database/queries/rank.js';
+import { Prng } from '../../../sim/prng.ts';
+import { BestItems, MAX_QUERY_PAGE_BYTES } from '../../../src/database/queries/best-items.ts';
+import { RankView } from '../../../src/database/queries/rank.ts';
 
 const MIB = 1 << 20;
 const DIGITS = Buffer.alloc(5 * MIB, '1');

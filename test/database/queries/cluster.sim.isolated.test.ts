@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import type { AggregateJson } from '../../../sim/checkers/queries/request-json.js';
-import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
-import { QUERY_STEP } from '../../../src/database/queries/step-rpc.js';
-import { peopledAccess } from '../access/memory-access.js';
-import { modelCompare, modelMatches, modelSortValue } from '../../../sim/checkers/queries/filter-model.js';
-import { RandomJson } from '../../encoding/json/filter/random-json.js';
-import { modelGroups } from '../../../sim/checkers/queries/query-model.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
-import { aggregate, keysOf, orderKey, orders, query, QueryWorld, TINY } from './query-world.js';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import type { AggregateJson } from '../../../sim/checkers/queries/request-json.ts';
+import { parseAggregate } from '../../../src/encoding/json/query/parse-request.ts';
+import { QUERY_STEP } from '../../../src/database/queries/step-rpc.ts';
+import { peopledAccess } from '../access/memory-access.ts';
+import { modelCompare, modelMatches, modelSortValue } from '../../../sim/checkers/queries/filter-model.ts';
+import { RandomJson } from '../../encoding/json/filter/random-json.ts';
+import { modelGroups } from '../../../sim/checkers/queries/query-model.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { aggregate, keysOf, orderKey, orders, query, QueryWorld, TINY } from './query-world.ts';
 
 const ORDERS = { prefix: 'order:' };
 /** Each node has a third of the partitions. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { GroupJson } from '../../../src/base/query-json.js';
-import { parseAggregate } from '../../../src/encoding/json/query/parse-request.js';
-import type { TimeSlice } from '../../../src/ports/slice.js';
-import { GroupCollector, mergePartial } from '../../../src/database/queries/collector.js';
+import type { GroupJson } from '../../../src/base/query-json.ts';
+import { parseAggregate } from '../../../src/encoding/json/query/parse-request.ts';
+import type { TimeSlice } from '../../../src/ports/slice.ts';
+import { GroupCollector, mergePartial } from '../../../src/database/queries/collector.ts';
 
 const GROUPS = 2000;
 

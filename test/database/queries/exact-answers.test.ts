@@ -1,14 +1,14 @@
 // A query is right, or it is refused. The partitions are spread over three nodes, so ranks and errors cross nodes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { modelCompare } from '../../../sim/checkers/queries/filter-model.js';
-import { collectorOf, type PageCollector } from '../../../src/database/queries/collector.js';
-import { scanPlanOf } from '../../../src/database/queries/plan.js';
-import { encodeQueryCursor } from '../../../src/database/queries/query-cursor.js';
-import { operandKey } from '../../../src/encoding/json/filter/order-key.js';
-import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';
-import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.js';
-import { aggregate, keysOf, query, QueryWorld, TINY } from './query-world.js';
+import { modelCompare } from '../../../sim/checkers/queries/filter-model.ts';
+import { collectorOf, type PageCollector } from '../../../src/database/queries/collector.ts';
+import { scanPlanOf } from '../../../src/database/queries/plan.ts';
+import { encodeQueryCursor } from '../../../src/database/queries/query-cursor.ts';
+import { operandKey } from '../../../src/encoding/json/filter/order-key.ts';
+import { parseQuery } from '../../../src/encoding/json/query/parse-request.ts';
+import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.ts';
+import { aggregate, keysOf, query, QueryWorld, TINY } from './query-world.ts';
 
 const prefix = 'order:';
 const STEM = 'x'.repeat(256);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from '../../../src/server/node/node.js';
-import { batch, deletionOf } from '../../../sim/writing.js';
-import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.js';
-import { keysOf, PARTITIONS, query, QueryWorld } from './query-world.js';
+import type { Node } from '../../../src/server/node/node.ts';
+import { batch, deletionOf } from '../../../sim/writing.ts';
+import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.ts';
+import { keysOf, PARTITIONS, query, QueryWorld } from './query-world.ts';
 
 const prefix = 'order:';
 const VALUES = valuesOf(3000, (n) => ({ n, kind: 1 }));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StepServer } from '../../../src/database/queries/step-server.js';
-import { query, QueryWorld } from './query-world.js';
+import { StepServer } from '../../../src/database/queries/step-server.ts';
+import { query, QueryWorld } from './query-world.ts';
 
 test('below cluster version 22, a query projects positions without sending one to another node', async (t) => {
   const world = await QueryWorld.start(3, { replicationFactor: 1, highestVersion: 21 });

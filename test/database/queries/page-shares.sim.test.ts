@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { createIndexes } from './planner/indexed-world.js';
-import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from './query-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { createIndexes } from './planner/indexed-world.ts';
+import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from './query-world.ts';
 
 const BY_N = { prefix: 'order:', index: 'n', sort: ['n'], limit: 60 };
 const SPREAD_KEYS = Array.from({ length: 240 }, (_, i) => orderKey(i));

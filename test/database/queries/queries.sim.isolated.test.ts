@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { MAX_RUNNING_QUERIES } from '../../../src/database/queries/queries.js';
-import { COSTLY_PATTERN, irregularText } from '../../encoding/json/costly-pattern.js';
-import { peopledAccess } from '../access/memory-access.js';
-import { put, remove, write } from '../../../sim/writing.js';
-import { txnOf } from '../transactions/txn-world.js';
-import { aggregate, keysOf, orderKey, orders, query, QueryWorld, TINY, type Page } from './query-world.js';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { MAX_RUNNING_QUERIES } from '../../../src/database/queries/queries.ts';
+import { COSTLY_PATTERN, irregularText } from '../../encoding/json/costly-pattern.ts';
+import { peopledAccess } from '../access/memory-access.ts';
+import { put, remove, write } from '../../../sim/writing.ts';
+import { txnOf } from '../transactions/txn-world.ts';
+import { aggregate, keysOf, orderKey, orders, query, QueryWorld, TINY, type Page } from './query-world.ts';
 
 const ORDERS = { prefix: 'order:' };
 const NOTHING = { ...ORDERS, filter: { n: 'none' } };

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../sim/checkers/queries/request-json.js';
-import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';
-import type { QueryRequest } from '../../../src/encoding/json/query/request.js';
+import type { QueryJson } from '../../../sim/checkers/queries/request-json.ts';
+import { parseQuery } from '../../../src/encoding/json/query/parse-request.ts';
+import type { QueryRequest } from '../../../src/encoding/json/query/request.ts';
 import {
   decodeQueryCursor,
   encodeQueryCursor,
   wrapQueryCursor,
   type QueryCursor,
-} from '../../../src/database/queries/query-cursor.js';
-import { keysOf, orderKey, orders, query, QueryWorld } from './query-world.js';
+} from '../../../src/database/queries/query-cursor.ts';
+import { keysOf, orderKey, orders, query, QueryWorld } from './query-world.ts';
 
 const JSON_OF_REQUEST = { prefix: 'order:', filter: { kind: { $gte: 0 } } };
 const INVALID = { code: 'invalid_cursor' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nextTurn, SLICE_MS } from '../../../src/ports/slice.js';
-import { QuerySlices } from '../../../src/database/queries/query-slices.js';
+import { nextTurn, SLICE_MS } from '../../../src/ports/slice.ts';
+import { QuerySlices } from '../../../src/database/queries/query-slices.ts';
 
 const STEP_MS = 0.25;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { groupOf } from '../../../src/base/key-groups.js';
-import { SizeCollector } from '../../../src/database/queries/size-collector.js';
-import type { SizesRequest } from '../../../src/encoding/json/query/request.js';
+import { Prng } from '../../../sim/prng.ts';
+import { groupOf } from '../../../src/base/key-groups.ts';
+import { SizeCollector } from '../../../src/database/queries/size-collector.ts';
+import type { SizesRequest } from '../../../src/encoding/json/query/request.ts';
 
 type Item = readonly [key: Buffer, length: number];
 

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
-import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.js';
-import { aggregate, keysOf, query, QueryWorld } from './query-world.js';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { createIndexes, fill, ROOMY, valuesOf } from './planner/indexed-world.ts';
+import { aggregate, keysOf, query, QueryWorld } from './query-world.ts';
 
 interface Instant {
   readonly epochNanoseconds: bigint;

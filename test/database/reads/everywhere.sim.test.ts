@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { put } from '../../../sim/writing.js';
-import { TxnWorld } from '../transactions/txn-world.js';
+import { put } from '../../../sim/writing.ts';
+import { TxnWorld } from '../transactions/txn-world.ts';
 
 const AHEAD_MS = 300;
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionAtMs } from '../../../src/base/times.js';
-import type { ClockStep } from '../../../src/base/clock-steps.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import { Freshness, type Confirmed } from '../../../src/database/reads/freshness.js';
-import { NO_ROUND_TRIPS } from '../../replication/peers/no-round-trips.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { revisionAtMs } from '../../../src/base/times.ts';
+import type { ClockStep } from '../../../src/base/clock-steps.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { Freshness, type Confirmed } from '../../../src/database/reads/freshness.ts';
+import { NO_ROUND_TRIPS } from '../../replication/peers/no-round-trips.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 /** A round takes `roundMs`. Without a quorum it fails after the same time. */
 class World {

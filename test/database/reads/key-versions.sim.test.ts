@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionToMs } from '../../../src/base/times.js';
-import { Prng } from '../../../sim/prng.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { shownAt, versionsOf } from '../../../sim/versions-of.js';
-import { put } from '../../../sim/writing.js';
+import { revisionToMs } from '../../../src/base/times.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { shownAt, versionsOf } from '../../../sim/versions-of.ts';
+import { put } from '../../../sim/writing.ts';
 
 const KEYS = ['a', 'a\0', 'b'];
 const STEPS = 120;

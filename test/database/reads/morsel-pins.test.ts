@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import type { History } from '../../../src/storage/engine/tree/history.js';
-import { ScanPool } from '../../../src/database/reads/pool/scan-pool.js';
-import { readMorsel } from '../../../src/database/reads/table-reads.js';
-import type { SharedScan } from '../../../src/storage/engine/shared-scan.js';
+import type { History } from '../../../src/storage/engine/tree/history.ts';
+import { ScanPool } from '../../../src/database/reads/pool/scan-pool.ts';
+import { readMorsel } from '../../../src/database/reads/table-reads.ts';
+import type { SharedScan } from '../../../src/storage/engine/shared-scan.ts';
 
 const RANGE = { spaces: [], startKey: new Uint8Array(0), endKey: null, at: 1 };
 const FAILURE = new Error('the job was not started');

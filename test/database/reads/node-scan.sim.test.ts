@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { History } from '../../../src/storage/engine/tree/history.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { UserKeyMerge } from '../../../src/storage/lsm/cursors/user-key-merge.js';
-import { VisibleCursor } from '../../../src/storage/lsm/cursors/visible-cursor.js';
-import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
-import { makeRowKey } from '../../../src/storage/lsm/row-key.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { leadingGroup } from '../../replication/groups/leading-group.js';
-import { NodeScan } from '../../../src/database/reads/node-scan.js';
-import { collectItems } from '../../../src/database/reads/scan-items.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { nextTurn } from '../../../src/ports/slice.js';
-import { SliceScheduler } from '../../../src/ports/slice-scheduler.js';
-import { bytesOf, HastyClock, newDisk, openHarness, putRecord, write } from '../../storage/engine/engine-harness.js';
+import type { History } from '../../../src/storage/engine/tree/history.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { UserKeyMerge } from '../../../src/storage/lsm/cursors/user-key-merge.ts';
+import { VisibleCursor } from '../../../src/storage/lsm/cursors/visible-cursor.ts';
+import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.ts';
+import { makeRowKey } from '../../../src/storage/lsm/row-key.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { leadingGroup } from '../../replication/groups/leading-group.ts';
+import { NodeScan } from '../../../src/database/reads/node-scan.ts';
+import { collectItems } from '../../../src/database/reads/scan-items.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { nextTurn } from '../../../src/ports/slice.ts';
+import { SliceScheduler } from '../../../src/ports/slice-scheduler.ts';
+import { bytesOf, HastyClock, newDisk, openHarness, putRecord, write } from '../../storage/engine/engine-harness.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key${String(i).padStart(3, '0')}`);
 

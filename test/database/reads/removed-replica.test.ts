@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { hashKey } from '../../../src/database/commands/key.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
 
 for (const consistency of [undefined, 'stale'] as const) {
   test(`Rule reads-join-later-rounds: a ${consistency ?? 'linearizable'} get does not report a key as absent if its replica leaves while it waits for a transaction`, async (t) => {

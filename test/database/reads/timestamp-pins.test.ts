@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { readTimestampAtMs } from '../../../src/base/times.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
+import { Prng } from '../../../sim/prng.ts';
+import { readTimestampAtMs } from '../../../src/base/times.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
 
 async function started(): Promise<{
   readonly node: SimNode;

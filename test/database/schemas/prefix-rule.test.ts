@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PrefixRule } from '../../../src/database/schemas/prefix-rule.js';
+import { PrefixRule } from '../../../src/database/schemas/prefix-rule.ts';
 
 const VALUE = { value: Buffer.from('1'), contentType: '' };
 

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER, type LogFields } from '../../../src/base/logger.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
-import { SchemaCache } from '../../../src/database/schemas/schema-cache.js';
-import { ValueChecker } from '../../../src/database/schemas/value-checker.js';
-import type { State, Version } from '../../../src/database/commands/state.js';
-import { putOf } from '../../../sim/writing.js';
-import { PLAIN_STATE } from '../commands/plain-state.js';
+import { SILENT_LOGGER, type LogFields } from '../../../src/base/logger.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { RowReader, RowWriter } from '../../../src/replication/groups/rows.ts';
+import { SchemaCache } from '../../../src/database/schemas/schema-cache.ts';
+import { ValueChecker } from '../../../src/database/schemas/value-checker.ts';
+import type { State, Version } from '../../../src/database/commands/state.ts';
+import { putOf } from '../../../sim/writing.ts';
+import { PLAIN_STATE } from '../commands/plain-state.ts';
 
 const leading = (term: number): Group => ({ partition: 0, raft: { term } }) as unknown as Group;
 

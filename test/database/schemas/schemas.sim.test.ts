@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import type { Command, Outcome, Patch, TxnOperation } from '../../../src/database/commands/command.js';
-import { CommitStep } from '../../../src/database/transactions/commit-step.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import type { SchemaMode } from '../../../src/database/schemas/schema-set.js';
-import type { SchemaChange } from '../../../src/database/schemas/schemas.js';
-import type { Writer } from '../../../src/database/writes/writer.js';
-import { PARTITIONS, txnOf, TxnWorld } from '../transactions/txn-world.js';
-import { batch, putOf, putOperation, write } from '../../../sim/writing.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import type { Command, Outcome, Patch, TxnOperation } from '../../../src/database/commands/command.ts';
+import { CommitStep } from '../../../src/database/transactions/commit-step.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import type { SchemaMode } from '../../../src/database/schemas/schema-set.ts';
+import type { SchemaChange } from '../../../src/database/schemas/schemas.ts';
+import type { Writer } from '../../../src/database/writes/writer.ts';
+import { PARTITIONS, txnOf, TxnWorld } from '../transactions/txn-world.ts';
+import { batch, putOf, putOperation, write } from '../../../sim/writing.ts';
 
 afterEach(() => plantMutations([]));
 

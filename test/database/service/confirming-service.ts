@@ -1,6 +1,6 @@
-import { ReadConfirmation } from '../../../src/database/reads/read-confirmation.js';
-import type { Service } from '../../../src/database/service/service.js';
-import type { Group } from '../../../src/replication/groups/group.js';
+import { ReadConfirmation } from '../../../src/database/reads/read-confirmation.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
 
 function newGroup(): Group {
   return { partition: 0, raft: {} } as Group;

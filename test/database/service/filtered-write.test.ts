@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deletionOf, putOf, write } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { Allowance, RateLimit } from '../../../src/database/access/rate-limits.js';
-import type { Patch } from '../../../src/database/commands/command.js';
-import { DELETE_SPEC } from '../../../src/database/commands/delete.js';
-import { hashKey } from '../../../src/database/commands/key.js';
+import { deletionOf, putOf, write } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Allowance, RateLimit } from '../../../src/database/access/rate-limits.ts';
+import type { Patch } from '../../../src/database/commands/command.ts';
+import { DELETE_SPEC } from '../../../src/database/commands/delete.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
 import {
   FilteredWriteStep,
   type RunPosition,
   type StepContext,
   type StepResult,
-} from '../../../src/database/service/filtered-write.js';
-import { newRunId } from '../../../src/database/service/run-slots.js';
-import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
-import { encodePosition, parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
-import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from '../queries/query-world.js';
+} from '../../../src/database/service/filtered-write.ts';
+import { newRunId } from '../../../src/database/service/run-slots.ts';
+import { JsonPatch } from '../../../src/encoding/json/json-patch.ts';
+import { encodePosition, parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.ts';
+import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from '../queries/query-world.ts';
 
 const OPEN = '{"open":true,"log":[]}';
 const LOST = new CairnError('deadline_exceeded', 'the leader did not respond');

@@ -1,6 +1,6 @@
-import { CairnError } from '../../../src/base/errors.js';
-import type { StoredVersion, VersionView } from '../../../src/encoding/codec/versions.js';
-import type { LocalService, NodeStatus, Readiness, Service } from '../../../src/database/service/service.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { StoredVersion, VersionView } from '../../../src/encoding/codec/versions.ts';
+import type { LocalService, NodeStatus, Readiness, Service } from '../../../src/database/service/service.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -9,10 +9,10 @@ import type {
   TriedGet,
   VersionsOptions,
   VersionsPage,
-} from '../../../src/database/reads/scan.js';
-import { specOf } from '../../../src/database/commands/command-table.js';
-import type { Command, Done } from '../../../src/database/commands/command.js';
-import type { Key } from '../../../src/database/commands/key.js';
+} from '../../../src/database/reads/scan.ts';
+import { specOf } from '../../../src/database/commands/command-table.ts';
+import type { Command, Done } from '../../../src/database/commands/command.ts';
+import type { Key } from '../../../src/database/commands/key.ts';
 
 /**
  * The service of a node that forwards nothing. It refuses commands of partitions that it does not

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseMatchPage } from '../../../src/database/service/match-page.js';
-import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
+import { parseMatchPage } from '../../../src/database/service/match-page.ts';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.ts';
 
 test('a page of matches keeps the type conflicts, but not the values', () => {
   const large = 'x'.repeat(10_000);

@@ -1,9 +1,9 @@
-import { REVISION_EPOCH_MS, revisionAtMs } from '../../../src/base/times.js';
-import { assert } from '../../../src/base/assert.js';
-import { compareBytes } from '../../../src/base/bytes.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { StoredVersion, VersionView } from '../../../src/encoding/codec/versions.js';
-import type { NodeStatus, Readiness, Service } from '../../../src/database/service/service.js';
+import { REVISION_EPOCH_MS, revisionAtMs } from '../../../src/base/times.ts';
+import { assert } from '../../../src/base/assert.ts';
+import { compareBytes } from '../../../src/base/bytes.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { StoredVersion, VersionView } from '../../../src/encoding/codec/versions.ts';
+import type { NodeStatus, Readiness, Service } from '../../../src/database/service/service.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -12,21 +12,21 @@ import type {
   ScanOptions,
   VersionsOptions,
   VersionsPage,
-} from '../../../src/database/reads/scan.js';
-import { giveItem } from '../../../src/database/reads/scan-items.js';
-import { storedVersion } from '../../../src/database/reads/record-view.js';
-import { isAbsentAt, isTombstone, recordExpiresAt } from '../../../src/storage/lsm/record.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { Idempotency } from '../../../src/database/writes/idempotency/idempotency.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
-import type { Command, Done, Outcome } from '../../../src/database/commands/command.js';
-import { batchAnswer } from '../../../src/database/commands/batch.js';
-import { problemOf, specOf } from '../../../src/database/commands/command-table.js';
-import type { State, Version } from '../../../src/database/commands/state.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import { PLAIN_STATE } from '../commands/plain-state.js';
+} from '../../../src/database/reads/scan.ts';
+import { giveItem } from '../../../src/database/reads/scan-items.ts';
+import { storedVersion } from '../../../src/database/reads/record-view.ts';
+import { isAbsentAt, isTombstone, recordExpiresAt } from '../../../src/storage/lsm/record.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { Idempotency } from '../../../src/database/writes/idempotency/idempotency.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { RowReader, RowWriter } from '../../../src/replication/groups/rows.ts';
+import type { Command, Done, Outcome } from '../../../src/database/commands/command.ts';
+import { batchAnswer } from '../../../src/database/commands/batch.ts';
+import { problemOf, specOf } from '../../../src/database/commands/command-table.ts';
+import type { State, Version } from '../../../src/database/commands/state.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import { PLAIN_STATE } from '../commands/plain-state.ts';
 
 /** A key that a scan sees, with the version at its read timestamp. */
 interface Row {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import { NodeService } from '../../../src/database/service/node-service.js';
-import type { NodeStatus } from '../../../src/database/service/service.js';
-import { DiskRead } from '../../../src/database/reads/disk-read.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { deletionOf, putOperation } from '../../../sim/writing.js';
+import { REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { NodeService } from '../../../src/database/service/node-service.ts';
+import type { NodeStatus } from '../../../src/database/service/service.ts';
+import { DiskRead } from '../../../src/database/reads/disk-read.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { deletionOf, putOperation } from '../../../sim/writing.ts';
 
 const HOUR_MS = 3_600_000;
 

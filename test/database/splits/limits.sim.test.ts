@@ -3,14 +3,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { deletionOf, placed, putOperation, write, written } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Command, Compare, Txn, TxnOperation } from '../../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { SimNode } from '../../server/node/sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { deletionOf, placed, putOperation, write, written } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Command, Compare, Txn, TxnOperation } from '../../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
 
 const MIB = 1 << 20;
 const LARGE_KEYS = 17;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { placed, putOperation, write } from '../../../sim/writing.js';
-import { setUpgradeData, stopAtVersion } from '../../sim/cluster/old-cluster.js';
-import { problemsOf } from '../../../src/client/management/node-problems.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import type { SplitTuning } from '../../../src/database/splits/tuning.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { nodesOf, requestSplit, untilSplit } from './splitting.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { placed, putOperation, write } from '../../../sim/writing.ts';
+import { setUpgradeData, stopAtVersion } from '../../sim/cluster/old-cluster.ts';
+import { problemsOf } from '../../../src/client/management/node-problems.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import type { SplitTuning } from '../../../src/database/splits/tuning.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { nodesOf, requestSplit, untilSplit } from './splitting.ts';
 
 const STABLE_MS = 2000;
 const LASTING_MS = 8000;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { putOf, write } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { SessionCall } from '../../../src/database/commands/command.js';
-import { FilteredWriteStep } from '../../../src/database/service/filtered-write.js';
-import { newRunId } from '../../../src/database/service/run-slots.js';
-import { bytesForCopy } from '../../../src/database/splits/children.js';
-import { parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
-import { EXPIRIES, RETRIES } from '../../../src/storage/lsm/row-key.js';
-import { nodesOf, split, started } from './splitting.js';
+import type { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { putOf, write } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { SessionCall } from '../../../src/database/commands/command.ts';
+import { FilteredWriteStep } from '../../../src/database/service/filtered-write.ts';
+import { newRunId } from '../../../src/database/service/run-slots.ts';
+import { bytesForCopy } from '../../../src/database/splits/children.ts';
+import { parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.ts';
+import { EXPIRIES, RETRIES } from '../../../src/storage/lsm/row-key.ts';
+import { nodesOf, split, started } from './splitting.ts';
 
 const ONE_NODE = { nodes: 1, groups: 1, replicationFactor: 1 };
 const KEYS = 1000;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { nodesOf, requestSplit, split, started, untilSplit } from './splitting.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { nodesOf, requestSplit, split, started, untilSplit } from './splitting.ts';
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { Swarm } from '../../../sim/cluster/swarm.js';
-import type { Node } from '../../../src/server/node/node.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { Swarm } from '../../../sim/cluster/swarm.ts';
+import type { Node } from '../../../src/server/node/node.ts';
 
 export async function started(shape: Partial<Swarm>, seed = 1): Promise<StagedCluster> {
   const world = new StagedCluster(seed, shape);

@@ -6,11 +6,11 @@ import {
   MAX_FULL_ALLOWANCES,
   withAllowance,
   type Allowance,
-} from '../../../src/database/transactions/allowance.js';
-import { LiveAttempt } from '../../../src/database/transactions/attempt.js';
-import { PREPARE } from '../../../src/database/transactions/rpcs.js';
-import { keyLocked } from '../../../src/database/writes/lock-table.js';
-import { peerWire } from '../../../src/encoding/codec/peer-protocol.js';
+} from '../../../src/database/transactions/allowance.ts';
+import { LiveAttempt } from '../../../src/database/transactions/attempt.ts';
+import { PREPARE } from '../../../src/database/transactions/rpcs.ts';
+import { keyLocked } from '../../../src/database/writes/lock-table.ts';
+import { peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
 
 const attempt = { primary: 0, term: 1, number: 1 };
 const age = { timestamp: 1, primary: 0, number: 1 };

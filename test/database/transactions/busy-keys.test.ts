@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import { BusyKeys } from '../../../src/database/transactions/busy-keys.js';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import { BusyKeys } from '../../../src/database/transactions/busy-keys.ts';
 
 const keyOf = (name: string): Key => hashKey(Buffer.from(name), 64);
 const HOT = keyOf('hot');

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import type { Txn } from '../../../src/database/commands/command.js';
-import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
-import { contendedRanges } from '../../../src/database/transactions/contended-ranges.js';
-import { PARTITIONS, txnOf, type Wish } from './txn-world.js';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import type { Txn } from '../../../src/database/commands/command.ts';
+import { rangeCompareOf } from '../../../src/database/commands/range-compare.ts';
+import { contendedRanges } from '../../../src/database/transactions/contended-ranges.ts';
+import { PARTITIONS, txnOf, type Wish } from './txn-world.ts';
 
 const SINCE = 10;
 

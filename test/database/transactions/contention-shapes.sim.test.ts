@@ -1,6 +1,6 @@
 import { test } from 'node:test';
-import { CONTENTION_SHAPES, SHAPE_VARIANTS, ShapeRun } from '../../../sim/cluster/contention-shapes.js';
-import { TimedCluster } from '../../sim/cluster/zones/timed-cluster.js';
+import { CONTENTION_SHAPES, SHAPE_VARIANTS, ShapeRun } from '../../../sim/cluster/contention-shapes.ts';
+import { TimedCluster } from '../../sim/cluster/zones/timed-cluster.ts';
 
 /** Over such links, the time of a transaction is that of its round trips. */
 const LAYOUT = { zones: 'abc', roundTripsMs: { ab: 30, ac: 30, bc: 30 } };

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import type { Outcome, Txn } from '../../../src/database/commands/command.js';
-import { readsTooMuch } from '../../../src/database/commands/effort.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.js';
-import type { Participants } from '../../../src/database/transactions/participants.js';
-import { PrepareStep, type PrepareStepOptions } from '../../../src/database/transactions/prepare-step.js';
-import { MemoryBudget } from '../../../src/ports/memory-budget.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
-import { PARTITIONS, txnOf } from './txn-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import type { Outcome, Txn } from '../../../src/database/commands/command.ts';
+import { readsTooMuch } from '../../../src/database/commands/effort.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.ts';
+import type { Participants } from '../../../src/database/transactions/participants.ts';
+import { PrepareStep, type PrepareStepOptions } from '../../../src/database/transactions/prepare-step.ts';
+import { MemoryBudget } from '../../../src/ports/memory-budget.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
+import { PARTITIONS, txnOf } from './txn-world.ts';
 
 const GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
 

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test, type TestContext } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Outcome, Txn } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.js';
-import { BusyKeys } from '../../../src/database/transactions/busy-keys.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { HotKeys } from '../../../sim/cluster/hot-keys.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { write } from '../../../sim/writing.js';
-import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Outcome, Txn } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.ts';
+import { BusyKeys } from '../../../src/database/transactions/busy-keys.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { HotKeys } from '../../../sim/cluster/hot-keys.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { write } from '../../../sim/writing.ts';
+import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.ts';
 
 const worlds: HotWorld[] = [];
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { SmallMap } from '../../../src/base/small-map.js';
-import { ATTEMPTS, type Attempt } from '../../../src/database/transactions/attempt.js';
-import { IntentGate } from '../../../src/database/transactions/intent-gate.js';
-import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
-import type { Outcomes } from '../../../src/database/transactions/outcomes.js';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { SmallMap } from '../../../src/base/small-map.ts';
+import { ATTEMPTS, type Attempt } from '../../../src/database/transactions/attempt.ts';
+import { IntentGate } from '../../../src/database/transactions/intent-gate.ts';
+import type { OpenRecords } from '../../../src/database/transactions/open-records.ts';
+import type { Outcomes } from '../../../src/database/transactions/outcomes.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
 
 test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the intents that it has met', async () => {
   const { clock, scheduler } = SimMachine.first(new Prng(1));

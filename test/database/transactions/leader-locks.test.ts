@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { plainPut } from '../../../src/database/commands/put.js';
-import { keyName, hashKey } from '../../../src/database/commands/key.js';
-import { LeaderLocks } from '../../../src/database/transactions/leader-locks.js';
-import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
+import { keyName, hashKey } from '../../../src/database/commands/key.ts';
+import { LeaderLocks } from '../../../src/database/transactions/leader-locks.ts';
+import type { OpenRecords } from '../../../src/database/transactions/open-records.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
 
 const key = hashKey(Buffer.from('hot'), 1);
 const group = { partition: 0, isServing: true, raft: { term: 1 } } as unknown as Group;

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
-import { RowReader } from '../../../src/replication/groups/rows.js';
-import type { CairnError } from '../../../src/base/errors.js';
-import type { Outcome } from '../../../src/database/commands/command.js';
-import { plainPut } from '../../../src/database/commands/put.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
-import type { OpenIntent } from '../../../src/database/transactions/open-record.js';
-import { versionsOf, type History } from '../../../sim/versions-of.js';
-import { put, write, type Written } from '../../../sim/writing.js';
-import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.ts';
+import { RowReader } from '../../../src/replication/groups/rows.ts';
+import type { CairnError } from '../../../src/base/errors.ts';
+import type { Outcome } from '../../../src/database/commands/command.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { ResolveStep } from '../../../src/database/transactions/resolve-step.ts';
+import type { OpenIntent } from '../../../src/database/transactions/open-record.ts';
+import { versionsOf, type History } from '../../../sim/versions-of.ts';
+import { put, write, type Written } from '../../../sim/writing.ts';
+import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.ts';
 
 afterEach(() => {
   plantMutations([]);

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import type { ClientError } from '../../../src/client/errors.js';
-import { jsonProblem } from '../../../src/encoding/codec/json-scan.js';
-import { TcpServer } from '../../../src/server/api/binary/tcp-server.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { TxnWorld } from './txn-world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import type { ClientError } from '../../../src/client/errors.ts';
+import { jsonProblem } from '../../../src/encoding/codec/json-scan.ts';
+import { TcpServer } from '../../../src/server/api/binary/tcp-server.ts';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { TxnWorld } from './txn-world.ts';
 
 const PORT = 9090;
 

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { RangeCommits } from '../../../sim/cluster/range-commits.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { ROOMY } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { batch, deletionOf, put, putOperation, remove, write, type Written } from '../../../sim/writing.js';
-import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import type { Outcome, Txn } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
-import { RangeCheck } from '../../../src/database/writes/range-check.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { answered, PARTITIONS, txnOf, TxnWorld, type Wish } from './txn-world.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { RangeCommits } from '../../../sim/cluster/range-commits.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { ROOMY } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { batch, deletionOf, put, putOperation, remove, write, type Written } from '../../../sim/writing.ts';
+import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.ts';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import type { Outcome, Txn } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { rangeCompareOf } from '../../../src/database/commands/range-compare.ts';
+import { RangeCheck } from '../../../src/database/writes/range-check.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { answered, PARTITIONS, txnOf, TxnWorld, type Wish } from './txn-world.ts';
 
 /** No flush stalls the writes. */
 const LIMITS = { ...ROOMY, memtableSizeBytes: 4 << 20 };

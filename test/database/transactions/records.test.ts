@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { attemptOfRecord, kindOfRecord, recordKey } from '../../../src/database/transactions/records.js';
+import { attemptOfRecord, kindOfRecord, recordKey } from '../../../src/database/transactions/records.ts';
 
 test('the key of an intent or commit record is the text that releases write, and is read again', async () => {
   const prefixes = { intent: 'lock', 'commit-record': 'decision' };

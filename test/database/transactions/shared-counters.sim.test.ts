@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { write } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
+import { write } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.ts';
 
 /** Each order is a transaction with one put and three counters in different partitions. */
 async function openShop(t: TestContext) {

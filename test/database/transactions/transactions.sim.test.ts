@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Outcome, Txn } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { put, remove, write } from '../../../sim/writing.js';
-import { answered, PARTITIONS, TxnWorld } from './txn-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Outcome, Txn } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { put, remove, write } from '../../../sim/writing.ts';
+import { answered, PARTITIONS, TxnWorld } from './txn-world.ts';
 
 test('a transaction over several partitions writes all its keys at one revision', async () => {
   for (const nodes of [1, 3] as const) {

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { CairnError } from '../../../src/base/errors.js';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { RecentRefusals } from '../../../src/database/service/routing/recent-refusals.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { RecentRefusals } from '../../../src/database/service/routing/recent-refusals.ts';
 import {
   BACKLOG_DEPTH,
   MAX_BLOCKING_MS,
   MAX_RUNNING_TXNS,
   TxnQueue,
   type Release,
-} from '../../../src/database/transactions/txn-queue.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
-import { PARTITIONS, txnOf } from './txn-world.js';
+} from '../../../src/database/transactions/txn-queue.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
+import { PARTITIONS, txnOf } from './txn-world.ts';
 
 function setUp(timeoutMs = 10_000, isPipelined = false) {
   const clock = new ManualClock();

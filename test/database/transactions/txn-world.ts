@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Compare, Outcome, Txn, TxnOperation } from '../../../src/database/commands/command.js';
-import { hashKey, type Key } from '../../../src/database/commands/key.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { plainPut } from '../../../src/database/commands/put.js';
-import { write } from '../../../sim/writing.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Compare, Outcome, Txn, TxnOperation } from '../../../src/database/commands/command.ts';
+import { hashKey, type Key } from '../../../src/database/commands/key.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
+import { write } from '../../../sim/writing.ts';
 
 export const PARTITIONS = 8;
 

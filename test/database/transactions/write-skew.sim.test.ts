@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { answered, TxnWorld } from './txn-world.js';
+import { answered, TxnWorld } from './txn-world.ts';
 
 test('of two transactions that each compare the key that the other writes, only one succeeds', async (t) => {
   const world = new TxnWorld(1, 1);

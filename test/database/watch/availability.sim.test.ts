@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { prefixRange } from '../../../src/base/key-ranges.js';
-import { StagedWatch } from '../../sim/cluster/staged-watch.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { prefixRange } from '../../../src/base/key-ranges.ts';
+import { StagedWatch } from '../../sim/cluster/staged-watch.ts';
 
 test('while other partitions have no leader, only a watch within a hash tag goes on', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 8, replicationFactor: 1 });

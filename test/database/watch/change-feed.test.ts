@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { History } from '../../../src/storage/engine/tree/history.js';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { SmallMap } from '../../../src/base/small-map.js';
-import { ATTEMPTS } from '../../../src/database/transactions/attempt.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { LATEST } from '../../../src/storage/lsm/row-key.js';
-import { ChangeFeed } from '../../../src/database/watch/change-feed.js';
-import type { PolledPart } from '../../../src/database/watch/resolved-revision.js';
-import { RecentChanges } from '../../../src/database/watch/recent-changes.js';
-import type { StoredChanges } from '../../../src/database/watch/stored-changes.js';
-import { NO_ROUND_TRIPS } from '../../replication/peers/no-round-trips.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import type { History } from '../../../src/storage/engine/tree/history.ts';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import { SmallMap } from '../../../src/base/small-map.ts';
+import { ATTEMPTS } from '../../../src/database/transactions/attempt.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { LATEST } from '../../../src/storage/lsm/row-key.ts';
+import { ChangeFeed } from '../../../src/database/watch/change-feed.ts';
+import type { PolledPart } from '../../../src/database/watch/resolved-revision.ts';
+import { RecentChanges } from '../../../src/database/watch/recent-changes.ts';
+import type { StoredChanges } from '../../../src/database/watch/stored-changes.ts';
+import { NO_ROUND_TRIPS } from '../../replication/peers/no-round-trips.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 const START = 1e12;
 

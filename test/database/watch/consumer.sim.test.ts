@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import type { Node } from '../../../src/server/node/node.js';
-import type { Consumer, ConsumerSpec } from '../../../src/database/watch/consumer.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { ChangeCopier } from '../../../src/streams/backup/write/change-copier.js';
-import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
-import { changesOf } from '../../../src/streams/backup/format/names.js';
-import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
-import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
+import type { Node } from '../../../src/server/node/node.ts';
+import type { Consumer, ConsumerSpec } from '../../../src/database/watch/consumer.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { ChangeCopier } from '../../../src/streams/backup/write/change-copier.ts';
+import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.ts';
+import { changesOf } from '../../../src/streams/backup/format/names.ts';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.ts';
 
 /** Copies the changes of a consumer to files in memory, as the backup does. */
 class Sink {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { StagedWatch } from '../../sim/cluster/staged-watch.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { StagedWatch } from '../../sim/cluster/staged-watch.ts';
 
 /** Five nodes with three replicas of each partition, and a node without one of partition 0. */
 async function fiveNodes(historyWindowMs: number): Promise<{ readonly world: StagedCluster; readonly without: Host }> {

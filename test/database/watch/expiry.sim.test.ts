@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { StagedWatch } from '../../sim/cluster/staged-watch.js';
-import { batch, putOperation } from '../../../sim/writing.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { StagedWatch } from '../../sim/cluster/staged-watch.ts';
+import { batch, putOperation } from '../../../sim/writing.ts';
 
 afterEach(() => plantMutations([]));
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { QueryError, type FilteredWatchEvent } from '../../../src/client/index.js';
-import { COSTLY_PATTERN, irregularText } from '../../encoding/json/costly-pattern.js';
-import { EventReader } from '../../server/api/http/event-reader.js';
-import { runCli } from '../../cli/run-cli.js';
-import { proxy } from '../../client/proxy.js';
-import { WatchedNode } from '../../server/node/watched-node.js';
+import { QueryError, type FilteredWatchEvent } from '../../../src/client/index.ts';
+import { COSTLY_PATTERN, irregularText } from '../../encoding/json/costly-pattern.ts';
+import { EventReader } from '../../server/api/http/event-reader.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import { proxy } from '../../client/proxy.ts';
+import { WatchedNode } from '../../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 const OPEN = { status: 'open' };

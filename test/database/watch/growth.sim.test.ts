@@ -1,15 +1,15 @@
 // The work of watches grows no faster than their job. These tests count reads and rows, not time.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { KeyRange } from '../../../src/base/key-ranges.js';
-import type { BatchOperation } from '../../../src/database/commands/command.js';
-import { peerWire } from '../../../src/encoding/codec/peer-protocol.js';
-import { CHANGES } from '../../../src/database/watch/changes-rpc.js';
-import type { WatchOptions } from '../../../src/database/watch/watches.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { EVERYTHING, keyRanges, StagedWatch } from '../../sim/cluster/staged-watch.js';
-import { batch, deletionOf, putOperation } from '../../../sim/writing.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { KeyRange } from '../../../src/base/key-ranges.ts';
+import type { BatchOperation } from '../../../src/database/commands/command.ts';
+import { peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
+import { CHANGES } from '../../../src/database/watch/changes-rpc.ts';
+import type { WatchOptions } from '../../../src/database/watch/watches.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { EVERYTHING, keyRanges, StagedWatch } from '../../sim/cluster/staged-watch.ts';
+import { batch, deletionOf, putOperation } from '../../../sim/writing.ts';
 
 const WATCHES = 300;
 const USERS = Array.from({ length: WATCHES }, (_, i) => `user/${i}/`);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { LATEST } from '../../../src/storage/lsm/row-key.js';
-import type { ChangesRequest } from '../../../src/database/watch/change-reader.js';
-import type { ChangeList } from '../../../src/database/watch/change.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { EVERYTHING, StagedWatch } from '../../sim/cluster/staged-watch.js';
-import { put } from '../../../sim/writing.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { LATEST } from '../../../src/storage/lsm/row-key.ts';
+import type { ChangesRequest } from '../../../src/database/watch/change-reader.ts';
+import type { ChangeList } from '../../../src/database/watch/change.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { EVERYTHING, StagedWatch } from '../../sim/cluster/staged-watch.ts';
+import { put } from '../../../sim/writing.ts';
 
 /** One node that keeps no history unless somebody needs it. */
 async function lonelyNode(): Promise<{ readonly world: StagedCluster; readonly host: Host }> {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { WatchedEvent } from '../../../sim/checkers/watched.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { keyRanges, StagedWatch } from '../../sim/cluster/staged-watch.js';
-import { put } from '../../../sim/writing.js';
-import { answered, TxnWorld } from '../transactions/txn-world.js';
+import type { WatchedEvent } from '../../../sim/checkers/watched.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { keyRanges, StagedWatch } from '../../sim/cluster/staged-watch.ts';
+import { put } from '../../../sim/writing.ts';
+import { answered, TxnWorld } from '../transactions/txn-world.ts';
 
 afterEach(() => plantMutations([]));
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { ALL_KEYS } from '../../../src/base/key-ranges.js';
-import { historyGone } from '../../../src/storage/engine/history-gone.js';
-import { SimNode } from '../../server/node/sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { ALL_KEYS } from '../../../src/base/key-ranges.ts';
+import { historyGone } from '../../../src/storage/engine/history-gone.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
 
 const MIB = 1 << 20;
 const PUTS = 40;

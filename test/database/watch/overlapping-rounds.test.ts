@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Expiries, reportExpiries, type ExpiryScanOptions } from '../../../src/database/watch/expiry-scan.js';
+import { Expiries, reportExpiries, type ExpiryScanOptions } from '../../../src/database/watch/expiry-scan.ts';
 
 /** Counts the scans of two rounds that overlap. The rounds advance to 20 and 30. */
 async function scansOfRounds(nextExpiry: number): Promise<number> {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytesOfChange, LIST_BYTES } from '../../../src/database/watch/change.js';
-import { Watch } from '../../../src/database/watch/watch.js';
-import { WatchedNode } from '../../server/node/watched-node.js';
+import { bytesOfChange, LIST_BYTES } from '../../../src/database/watch/change.ts';
+import { Watch } from '../../../src/database/watch/watch.ts';
+import { WatchedNode } from '../../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 const VALUE_BYTES = 300_000;

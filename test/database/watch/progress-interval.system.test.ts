@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Channel } from '../../../src/client/connection/channel.js';
-import { InvalidRequestError } from '../../../src/client/index.js';
-import { SMALL, temporaryDirectory } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
-import { EventReader } from '../../server/api/http/event-reader.js';
-import { WatchedNode } from '../../server/node/watched-node.js';
+import { Channel } from '../../../src/client/connection/channel.ts';
+import { InvalidRequestError } from '../../../src/client/index.ts';
+import { SMALL, temporaryDirectory } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
+import { EventReader } from '../../server/api/http/event-reader.ts';
+import { WatchedNode } from '../../server/node/watched-node.ts';
 
 const node = await WatchedNode.shared();
 const port = node.running.httpPort;

@@ -4,15 +4,15 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { successorOfPrefix } from '../../../src/base/key-ranges.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import { RoundDemand } from '../../../src/database/watch/round-demand.js';
-import type { WatchOptions } from '../../../src/database/watch/watches.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { StagedWatch } from '../../sim/cluster/staged-watch.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { successorOfPrefix } from '../../../src/base/key-ranges.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { RoundDemand } from '../../../src/database/watch/round-demand.ts';
+import type { WatchOptions } from '../../../src/database/watch/watches.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { StagedWatch } from '../../sim/cluster/staged-watch.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 function promptConsumerOf(prefix: string): Partial<WatchOptions> {
   const startKey = Buffer.from(prefix);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../src/base/bytes.js';
-import { disjoint, type KeyRange } from '../../../src/base/key-ranges.js';
-import { coversRanges, isInRanges, RangeIndex } from '../../../src/database/watch/range-index.js';
-import { WatchedKeys } from '../../../src/database/watch/watched-keys.js';
+import { compareBytes } from '../../../src/base/bytes.ts';
+import { disjoint, type KeyRange } from '../../../src/base/key-ranges.ts';
+import { coversRanges, isInRanges, RangeIndex } from '../../../src/database/watch/range-index.ts';
+import { WatchedKeys } from '../../../src/database/watch/watched-keys.ts';
 
 const key = fc.uint8Array({ max: 2, maxLength: 2 });
 const ranges = fc.array(fc.record({ startKey: key, endKey: fc.option(key) }), { maxLength: 3 }).map(disjoint);

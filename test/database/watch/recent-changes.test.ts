@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { RowReader } from '../../../src/replication/groups/rows.js';
-import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
-import { LATEST } from '../../../src/storage/lsm/row-key.js';
-import type { Change } from '../../../src/database/watch/change.js';
-import { RecentChanges } from '../../../src/database/watch/recent-changes.js';
+import { RowReader } from '../../../src/replication/groups/rows.ts';
+import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.ts';
+import { LATEST } from '../../../src/storage/lsm/row-key.ts';
+import type { Change } from '../../../src/database/watch/change.ts';
+import { RecentChanges } from '../../../src/database/watch/recent-changes.ts';
 
 const PARTITIONS = [0, 1, 2];
 const ranges = [{ startKey: new Uint8Array(0), endKey: null }];

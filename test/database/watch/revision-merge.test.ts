@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { RevisionMerge } from '../../../src/database/watch/revision-merge.js';
+import { Prng } from '../../../sim/prng.ts';
+import { RevisionMerge } from '../../../src/database/watch/revision-merge.ts';
 
 test('any number of lists merge by revision, and of equal revisions those of an earlier list come first', () => {
   const prng = new Prng(1);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Change, ChangeList } from '../../../src/database/watch/change.js';
-import type { ChangesRequest, IndexOf } from '../../../src/database/watch/change-reader.js';
-import { SharedReads, type ReadKeys } from '../../../src/database/watch/shared-reads.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { keyRanges } from '../../sim/cluster/staged-watch.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Change, ChangeList } from '../../../src/database/watch/change.ts';
+import type { ChangesRequest, IndexOf } from '../../../src/database/watch/change-reader.ts';
+import { SharedReads, type ReadKeys } from '../../../src/database/watch/shared-reads.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { keyRanges } from '../../sim/cluster/staged-watch.ts';
 
 /** A loop turn ends when the test says so. */
 class World {

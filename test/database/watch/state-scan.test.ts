@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Scan } from '../../../src/database/reads/scan.js';
-import { StateScan } from '../../../src/database/watch/state-scan.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Scan } from '../../../src/database/reads/scan.ts';
+import { StateScan } from '../../../src/database/watch/state-scan.ts';
 
 const FROM_A = { startKey: Buffer.from('a'), endKey: Buffer.from('b') };
 const FROM_C = { startKey: Buffer.from('c'), endKey: null };

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
-import { ALL_KEYS } from '../../../src/base/key-ranges.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { keyOf, type ChangeList } from '../../../src/database/watch/change.js';
-import { StoredChanges } from '../../../src/database/watch/stored-changes.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { leadingGroup } from '../../replication/groups/leading-group.js';
-import { bytesOf, DIRECTORY, HastyClock, openHarness, putRecord, write } from '../../storage/engine/engine-harness.js';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { ALL_KEYS } from '../../../src/base/key-ranges.ts';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { keyOf, type ChangeList } from '../../../src/database/watch/change.ts';
+import { StoredChanges } from '../../../src/database/watch/stored-changes.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { leadingGroup } from '../../replication/groups/leading-group.ts';
+import { bytesOf, DIRECTORY, HastyClock, openHarness, putRecord, write } from '../../storage/engine/engine-harness.ts';
 
 /** The key of each revision from 1 on. A key has many versions, so a pass also pauses between them. */
 const KEYS = Array.from({ length: 1000 }, (_, i) => `key${i % 97}`);

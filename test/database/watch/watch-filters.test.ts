@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Timer } from '../../../src/ports/clock.js';
-import { SLICE_MS } from '../../../src/ports/slice.js';
-import type { Change } from '../../../src/database/watch/change.js';
-import { FilterJobs, type FilterJob } from '../../../src/database/watch/filter-jobs.js';
-import { parseReadFields } from '../../../src/encoding/json/query/parse-request.js';
-import { WatchFilters } from '../../../src/database/watch/watch-filters.js';
+import type { Timer } from '../../../src/ports/clock.ts';
+import { SLICE_MS } from '../../../src/ports/slice.ts';
+import type { Change } from '../../../src/database/watch/change.ts';
+import { FilterJobs, type FilterJob } from '../../../src/database/watch/filter-jobs.ts';
+import { parseReadFields } from '../../../src/encoding/json/query/parse-request.ts';
+import { WatchFilters } from '../../../src/database/watch/watch-filters.ts';
 
 /** Time passes only when a job says so, and a turn ends only when the test does. */
 class TurnClock {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import type { Watch } from '../../../src/database/watch/watch.js';
-import { SimNode } from '../../server/node/sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import type { Watch } from '../../../src/database/watch/watch.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
 
 const MIB = 1 << 20;
 

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import type { Change } from '../../../src/database/watch/change.js';
-import { Topic } from '../../../src/database/watch/topic.js';
-import { Watch, type WatchHost } from '../../../src/database/watch/watch.js';
-import { WatchFilters } from '../../../src/database/watch/watch-filters.js';
-import { WatchMemory } from '../../../src/database/watch/watch-memory.js';
-import { MemoryBudget } from '../../../src/ports/memory-budget.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { Change } from '../../../src/database/watch/change.ts';
+import { Topic } from '../../../src/database/watch/topic.ts';
+import { Watch, type WatchHost } from '../../../src/database/watch/watch.ts';
+import { WatchFilters } from '../../../src/database/watch/watch-filters.ts';
+import { WatchMemory } from '../../../src/database/watch/watch-memory.ts';
+import { MemoryBudget } from '../../../src/ports/memory-budget.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isConsumer: false };
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { collectItems } from '../../../src/database/reads/scan-items.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { deletionOf, putOperation } from '../../../sim/writing.js';
+import { Prng } from '../../../sim/prng.ts';
+import { collectItems } from '../../../src/database/reads/scan-items.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { deletionOf, putOperation } from '../../../sim/writing.ts';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
 const BATCHES = 30;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { GroupHost } from '../../../src/replication/groups/group-host.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { BLOCKED, type Engine } from '../../../src/storage/engine/engine.js';
-import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { EvaluationState } from '../../../src/database/writes/evaluation-state.js';
-import type { ValueValidator } from '../../../src/database/writes/value-validator.js';
-import { leadingGroup } from '../../replication/groups/leading-group.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { GroupHost } from '../../../src/replication/groups/group-host.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { BLOCKED, type Engine } from '../../../src/storage/engine/engine.ts';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { EvaluationState } from '../../../src/database/writes/evaluation-state.ts';
+import type { ValueValidator } from '../../../src/database/writes/value-validator.ts';
+import { leadingGroup } from '../../replication/groups/leading-group.ts';
 
 test('a write that waits for a worker is not given the keys that later writes miss', () => {
   const allOnDisk = { lookup: () => BLOCKED } as unknown as Engine;

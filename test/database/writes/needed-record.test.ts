@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { userKeyOf } from '../../../src/database/commands/etcd/layout.js';
-import { systemKey } from '../../../src/database/commands/key.js';
-import { neededRecord } from '../../../src/database/writes/fetched.js';
-import { COMPARE_TARGET, type TxnRequest } from '../../../src/encoding/codec/etcd-messages.js';
-import { withDefaults, type Fields } from '../../../src/encoding/codec/etcd-protocol.js';
-import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { userKeyOf } from '../../../src/database/commands/etcd/layout.ts';
+import { systemKey } from '../../../src/database/commands/key.ts';
+import { neededRecord } from '../../../src/database/writes/fetched.ts';
+import { COMPARE_TARGET, type TxnRequest } from '../../../src/encoding/codec/etcd-messages.ts';
+import { withDefaults, type Fields } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 
 test('an etcd Txn holds only as much of a fetched value as the Txn uses', () => {
   const key = Buffer.from('a');

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { batch, deletionOf, keyed, named, putOf, putOperation, write, written } from '../../../sim/writing.js';
-import type { BatchOperation, Compare, TxnOperation } from '../../../src/database/commands/command.js';
-import { maxPartReadBytes } from '../../../src/database/commands/effort.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { SimNode } from '../../server/node/sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { batch, deletionOf, keyed, named, putOf, putOperation, write, written } from '../../../sim/writing.ts';
+import type { BatchOperation, Compare, TxnOperation } from '../../../src/database/commands/command.ts';
+import { maxPartReadBytes } from '../../../src/database/commands/effort.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
 
 const MIB = 1 << 20;
 const TAGS = JSON.stringify({ tags: Array.from({ length: 100 }, (_, i) => i) });

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { PatchAdmission } from '../../../src/database/writes/patch-admission.js';
-import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
-import type { Outcome, Patch } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { ValueChecker } from '../../../src/database/schemas/value-checker.js';
-import { Writer } from '../../../src/database/writes/writer.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { PatchAdmission } from '../../../src/database/writes/patch-admission.ts';
+import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
+import type { Outcome, Patch } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { ValueChecker } from '../../../src/database/schemas/value-checker.ts';
+import { Writer } from '../../../src/database/writes/writer.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
 
 const SECOND_MS = 1000;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { lock } from '../../../src/database/etcd/concurrency/lock.js';
-import { Waiter } from '../../../src/database/etcd/concurrency/waiter.js';
-import { SORT_ORDER, SORT_TARGET } from '../../../src/encoding/codec/etcd-messages.js';
-import { bytes, keysIn, message } from '../etcd/kv-world.js';
-import { LeaseWorld } from '../etcd/leases/lease-world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { lock } from '../../../src/database/etcd/concurrency/lock.ts';
+import { Waiter } from '../../../src/database/etcd/concurrency/waiter.ts';
+import { SORT_ORDER, SORT_TARGET } from '../../../src/encoding/codec/etcd-messages.ts';
+import { bytes, keysIn, message } from '../etcd/kv-world.ts';
+import { LeaseWorld } from '../etcd/leases/lease-world.ts';
 
 const OLDEST = { key: bytes('job/'), rangeEnd: bytes('job0'), sortTarget: SORT_TARGET.create, limit: 1 };
 const put = (key: string) => ({ requestPut: { key: bytes(key), value: bytes(key) } });

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { plainPut } from '../../../src/database/commands/put.js';
-import { SessionOrder, type QueuedWrite } from '../../../src/database/writes/session-order.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
+import { SessionOrder, type QueuedWrite } from '../../../src/database/writes/session-order.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
 
 const MAX_FORWARDED_WAIT_MS = 60_000;
 

@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { connect } from '../../server/api/etcd/etcd-node.js';
-import { missing } from '../tool.js';
-import { startKeyspace } from './keyspace-server.js';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { connect } from '../../server/api/etcd/etcd-node.ts';
+import { missing } from '../tool.ts';
+import { startKeyspace } from './keyspace-server.ts';
 
 /** One process of etcdctl. */
 class Etcdctl {

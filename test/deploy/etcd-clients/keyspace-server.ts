@@ -1,8 +1,8 @@
 import type { TestContext } from 'node:test';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
-import { member } from '../../integration/http-call.js';
-import { startServer } from '../../integration/server-process.js';
-import { enableKeyspace } from '../../server/api/etcd/etcd-node.js';
+import { afterwards, temporaryDirectory } from '../../integration/data-directory.ts';
+import { member } from '../../integration/http-call.ts';
+import { startServer } from '../../integration/server-process.ts';
+import { enableKeyspace } from '../../server/api/etcd/etcd-node.ts';
 
 /** Runs one node with an enabled keyspace until the test ends. Resolves with the URL of its etcd port. */
 export async function startKeyspace(t: TestContext): Promise<string> {

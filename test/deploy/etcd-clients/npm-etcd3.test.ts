@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { Etcd3, EtcdLeaseInvalidError, EtcdLockFailedError } from 'etcd3';
-import { afterwards, until } from '../../integration/data-directory.js';
-import { startKeyspace } from './keyspace-server.js';
+import { afterwards, until } from '../../integration/data-directory.ts';
+import { startKeyspace } from './keyspace-server.ts';
 
 test("npm's etcd3", async (t) => {
   const client = new Etcd3({ hosts: await startKeyspace(t), grpcOptions: { 'grpc.enable_http_proxy': 0 } });

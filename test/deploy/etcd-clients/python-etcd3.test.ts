@@ -2,9 +2,9 @@ import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { TIMEOUT_MS } from '../../integration/data-directory.js';
-import { projectRoot } from '../../tidy/source-tree.js';
-import { startKeyspace } from './keyspace-server.js';
+import { TIMEOUT_MS } from '../../integration/data-directory.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
+import { startKeyspace } from './keyspace-server.ts';
 
 /** Only this interpreter sees Debian's packages. */
 const PYTHON = '/usr/bin/python3';

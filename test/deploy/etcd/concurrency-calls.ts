@@ -4,10 +4,10 @@
 // Difference "a waiter whose lease ends": only the leases of owners end here.
 
 import assert from 'node:assert/strict';
-import type { EtcdClient, MethodName, RequestOf } from '../../../bench/runner/etcd-client.js';
-import { until } from '../../integration/data-directory.js';
-import { bytes } from './random-requests.js';
-import { ALL_KEYS, isUnavailable, type StorePair } from './store-pair.js';
+import type { EtcdClient, MethodName, RequestOf } from '../../../bench/runner/etcd-client.ts';
+import { until } from '../../integration/data-directory.ts';
+import { bytes } from './random-requests.ts';
+import { ALL_KEYS, isUnavailable, type StorePair } from './store-pair.ts';
 
 const name = bytes('job\xff');
 /** The last id is negative for etcd. */

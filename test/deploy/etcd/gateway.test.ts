@@ -6,13 +6,13 @@ import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { afterwards, SMALL, temporaryDirectory } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
-import { enableKeyspace } from '../../server/api/etcd/etcd-node.js';
-import { base64, callJson, linesOf, openJson } from '../../server/api/etcd/gateway-client.js';
-import { projectRoot } from '../../tidy/source-tree.js';
-import { missing } from '../tool.js';
-import { startEtcd } from './start-etcd.js';
+import { afterwards, SMALL, temporaryDirectory } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
+import { enableKeyspace } from '../../server/api/etcd/etcd-node.ts';
+import { base64, callJson, linesOf, openJson } from '../../server/api/etcd/gateway-client.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
+import { missing } from '../tool.ts';
+import { startEtcd } from './start-etcd.ts';
 
 type Case = readonly [path: string, body: object | string];
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { pathOf } from '../tool.js';
+import { pathOf } from '../tool.ts';
 
 const run = promisify(execFile);
 const apiVersion = 'kubeadm.k8s.io/v1beta4';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { KubeApiserver, KubeResponse } from '../../../bench/runner/kube-apiserver.js';
-import { until } from '../../integration/data-directory.js';
+import type { KubeApiserver, KubeResponse } from '../../../bench/runner/kube-apiserver.ts';
+import { until } from '../../integration/data-directory.ts';
 
 const WRITERS = 3;
 const OBJECTS_PER_PHASE = 6;

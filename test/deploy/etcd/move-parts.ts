@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { Child } from '../../../bench/runner/child.js';
-import { localPort } from '../../../bench/runner/loopback.js';
-import { runCli, type Ran } from '../../cli/run-cli.js';
-import { afterwards, temporaryDirectory, TIMEOUT_MS, until } from '../../integration/data-directory.js';
-import { member } from '../../integration/http-call.js';
-import { CAIRN, startServer } from '../../integration/server-process.js';
+import { Child } from '../../../bench/runner/child.ts';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import { runCli, type Ran } from '../../cli/run-cli.ts';
+import { afterwards, temporaryDirectory, TIMEOUT_MS, until } from '../../integration/data-directory.ts';
+import { member } from '../../integration/http-call.ts';
+import { CAIRN, startServer } from '../../integration/server-process.ts';
 
 export function untilPrinted(child: Child, text: string): Promise<true> {
   return child.line((line) => line.includes(text) || null, TIMEOUT_MS);

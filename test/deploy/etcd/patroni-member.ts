@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { Loopback } from '../../../bench/runner/loopback.js';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
-import { pathOf } from '../tool.js';
+import { Loopback } from '../../../bench/runner/loopback.ts';
+import { afterwards, temporaryDirectory } from '../../integration/data-directory.ts';
+import { pathOf } from '../tool.ts';
 
 export const SCOPE = 'orders';
 

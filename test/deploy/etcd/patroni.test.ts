@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { Loopback } from '../../../bench/runner/loopback.js';
-import { Cluster, NODES } from '../../integration/cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { enableKeyspace } from '../../server/api/etcd/etcd-node.js';
-import { missing } from '../tool.js';
-import { PatroniMember, POSTGRES_FOLDER, SCOPE } from './patroni-member.js';
+import { Loopback } from '../../../bench/runner/loopback.ts';
+import { Cluster, NODES } from '../../integration/cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { enableKeyspace } from '../../server/api/etcd/etcd-node.ts';
+import { missing } from '../tool.ts';
+import { PatroniMember, POSTGRES_FOLDER, SCOPE } from './patroni-member.ts';
 
 type Pair = readonly [PatroniMember, PatroniMember];
 

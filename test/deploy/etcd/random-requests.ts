@@ -1,5 +1,5 @@
-import type { Prng } from '../../../sim/prng.js';
-import { spanHas } from '../../../src/database/commands/etcd/validate.js';
+import type { Prng } from '../../../sim/prng.ts';
+import { spanHas } from '../../../src/database/commands/etcd/validate.ts';
 import {
   SORT_ORDER,
   SORT_TARGET,
@@ -13,9 +13,9 @@ import {
   type RequestOp,
   type TxnRequest,
   type WatchCreateRequest,
-} from '../../../src/encoding/codec/etcd-messages.js';
-import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
-import { FAR_FUTURE, type RevisionMap } from './revision-map.js';
+} from '../../../src/encoding/codec/etcd-messages.ts';
+import type { Fields } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { FAR_FUTURE, type RevisionMap } from './revision-map.ts';
 
 export const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 

@@ -1,7 +1,7 @@
-import { Prng } from '../../../sim/prng.js';
-import { RandomRequests } from './random-requests.js';
-import { ALL_KEYS, type StorePair } from './store-pair.js';
-import { WatchPair } from './watch-pair.js';
+import { Prng } from '../../../sim/prng.ts';
+import { RandomRequests } from './random-requests.ts';
+import { ALL_KEYS, type StorePair } from './store-pair.ts';
+import { WatchPair } from './watch-pair.ts';
 
 const STEPS = 400;
 const MAX_WATCHERS_PER_STREAM = 2;

@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
-import { localPort } from '../../../bench/runner/loopback.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { startTool } from '../tool.js';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { startTool } from '../tool.ts';
 
 /** Runs a real etcd until the test ends, and resolves with its URL. */
 export async function startEtcd(t: TestContext): Promise<string> {

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { inspect } from 'node:util';
-import type { HasHeader } from '../../../src/encoding/codec/etcd-messages.js';
-import { GRPC_CODES } from '../../../src/ports/grpc.js';
+import type { HasHeader } from '../../../src/encoding/codec/etcd-messages.ts';
+import { GRPC_CODES } from '../../../src/ports/grpc.ts';
 import {
   GrpcError,
   type EtcdClient,
   type MethodName,
   type RequestOf,
   type ResponseOf,
-} from '../../../bench/runner/etcd-client.js';
-import { bytes } from './random-requests.js';
-import { RevisionMap } from './revision-map.js';
+} from '../../../bench/runner/etcd-client.ts';
+import { bytes } from './random-requests.ts';
+import { RevisionMap } from './revision-map.ts';
 
 export const ALL_KEYS = { key: bytes('\0'), rangeEnd: bytes('\0') };
 

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { spanHas } from '../../../src/database/commands/etcd/validate.js';
+import { spanHas } from '../../../src/database/commands/etcd/validate.ts';
 import {
   EVENT_TYPE,
   type Event,
   type WatchCreateRequest,
   type WatchResponse,
-} from '../../../src/encoding/codec/etcd-messages.js';
-import { TIMEOUT_MS } from '../../integration/data-directory.js';
-import type { EtcdClient, EtcdStream, RequestOf } from '../../../bench/runner/etcd-client.js';
-import { bytes } from './random-requests.js';
-import { FAR_FUTURE } from './revision-map.js';
-import type { StorePair } from './store-pair.js';
+} from '../../../src/encoding/codec/etcd-messages.ts';
+import { TIMEOUT_MS } from '../../integration/data-directory.ts';
+import type { EtcdClient, EtcdStream, RequestOf } from '../../../bench/runner/etcd-client.ts';
+import { bytes } from './random-requests.ts';
+import { FAR_FUTURE } from './revision-map.ts';
+import type { StorePair } from './store-pair.ts';
 
 const ALL_WATCHERS = -1;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { gunzipSync } from 'node:zlib';
-import type { BackupTarget } from '../../../src/ports/backup-target.js';
+import type { BackupTarget } from '../../../src/ports/backup-target.ts';
 
 export interface Change {
   readonly key: string;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import type { FeedJson, FeedListJson } from '../../../src/base/feed-json.js';
-import { Cluster, NODES } from '../../integration/cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { call } from '../../integration/http-call.js';
-import type { ServerProcess } from '../../integration/server-process.js';
+import type { FeedJson, FeedListJson } from '../../../src/base/feed-json.ts';
+import { Cluster, NODES } from '../../integration/cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { call } from '../../integration/http-call.ts';
+import type { ServerProcess } from '../../integration/server-process.ts';
 
 const PARTITIONS = 4;
 /** What an operator can ask a node about feeds and their surroundings. */

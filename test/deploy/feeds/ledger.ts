@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../../src/client/index.js';
-import { TIMEOUT_MS, until } from '../../integration/data-directory.js';
-import type { Change } from './arrivals.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { TIMEOUT_MS, until } from '../../integration/data-directory.ts';
+import type { Change } from './arrivals.ts';
 
 export const PREFIX = 'orders/';
 const WRITERS = 4;

@@ -5,8 +5,8 @@ import http, { type IncomingMessage, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Webhook } from 'standardwebhooks';
-import { localPort } from '../../../bench/runner/loopback.js';
-import { batchOfMessage, reachOf, type Batch } from './arrivals.js';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import { batchOfMessage, reachOf, type Batch } from './arrivals.ts';
 
 const SLOW_MS = 300;
 /** The body of a refusal. It may hold anything, so no node may show it. */

@@ -2,10 +2,10 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
-import { startServer } from '../../integration/server-process.js';
-import { projectRoot } from '../../tidy/source-tree.js';
-import { OAZAPFTS_PROGRAM, OPENAPI_TYPESCRIPT_PROGRAM } from './programs.js';
+import { afterwards, temporaryDirectory } from '../../integration/data-directory.ts';
+import { startServer } from '../../integration/server-process.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
+import { OAZAPFTS_PROGRAM, OPENAPI_TYPESCRIPT_PROGRAM } from './programs.ts';
 
 const MODULES = join(projectRoot(), 'node_modules');
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { ByteWriter, Literal } from '../../../src/encoding/codec/items/byte-writer.js';
+import { Prng } from '../../../sim/prng.ts';
+import { ByteWriter, Literal } from '../../../src/encoding/codec/items/byte-writer.ts';
 
 test('base64 in pieces is the same as in one, for every length around the end of a piece', () => {
   const bytes = Buffer.from(Array.from({ length: 100_000 }, (_, i) => (i * 7919) % 251)).subarray(3);

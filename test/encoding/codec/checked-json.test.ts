@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { correctCheckedJson, encodeCheckedJson } from '../../../src/encoding/codec/checked-json.js';
+import { correctCheckedJson, encodeCheckedJson } from '../../../src/encoding/codec/checked-json.ts';
 
 const VALUE = { nodeId: 'nö', partitions: 64, logId: '0123456789abcdef' };
 

@@ -21,8 +21,8 @@ import {
   writeProgressFrame,
   writePutAnswerFrame,
   writePutFrame,
-} from '../../../src/encoding/codec/client-hot-codec.js';
-import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
+} from '../../../src/encoding/codec/client-hot-codec.ts';
+import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.ts';
 import {
   MAX_REQUEST_ID,
   type RequestFields,
@@ -31,8 +31,8 @@ import {
   decodeResponse,
   encodeRequestFrame,
   encodeResponseFrame,
-} from '../../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../src/encoding/codec/frame.js';
+} from '../../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../src/encoding/codec/frame.ts';
 
 const ids = fc.oneof(
   fc.integer({ min: 1, max: 300 }),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
+import { CairnError } from '../../../src/base/errors.ts';
 import {
   wire,
   decodeRequest,
@@ -10,8 +10,8 @@ import {
   encodeResponseFrame,
   errorFromWire,
   errorToWire,
-} from '../../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../src/encoding/codec/frame.js';
+} from '../../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../src/encoding/codec/frame.ts';
 
 function isProtocolError(error: unknown): boolean {
   return error instanceof CairnError && error.code === 'protocol_error';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { crc32c } from '../../../src/encoding/codec/crc32c.js';
-import { lz4Compress, lz4Decompress } from '../../../src/encoding/codec/lz4.js';
-import { varintBytes, VarintReader, writeVarint } from '../../../src/encoding/codec/varint.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { crc32c } from '../../../src/encoding/codec/crc32c.ts';
+import { lz4Compress, lz4Decompress } from '../../../src/encoding/codec/lz4.ts';
+import { varintBytes, VarintReader, writeVarint } from '../../../src/encoding/codec/varint.ts';
 
 test('CRC32C gives the check values of RFC 3720', () => {
   assert.equal(crc32c(Buffer.from('123456789')), 0xe3069283);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { encodeResponseFrame, wire, type ResponseFields } from '../../../src/encoding/codec/client-protocol.js';
+import { Prng } from '../../../sim/prng.ts';
+import { encodeResponseFrame, wire, type ResponseFields } from '../../../src/encoding/codec/client-protocol.ts';
 
 function expectedFrame(response: ResponseFields): Buffer {
   const message = wire.Response.encode(response).finish();

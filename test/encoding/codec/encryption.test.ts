@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyIdText, parseKeyId, PLAIN } from '../../../src/base/key-id.js';
-import { Prng } from '../../../sim/prng.js';
-import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
-import { keyLine, MAX_KEYS, parseKeys } from '../../../src/encoding/codec/encryption-keys.js';
-import { Keyring } from '../../../src/encoding/codec/keyring.js';
-import { directoryKeys, testKey } from './test-keys.js';
+import { keyIdText, parseKeyId, PLAIN } from '../../../src/base/key-id.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.ts';
+import { keyLine, MAX_KEYS, parseKeys } from '../../../src/encoding/codec/encryption-keys.ts';
+import { Keyring } from '../../../src/encoding/codec/keyring.ts';
+import { directoryKeys, testKey } from './test-keys.ts';
 
 const [a, b] = [testKey(1), testKey(2)];
 const PLACE = Buffer.from('place');

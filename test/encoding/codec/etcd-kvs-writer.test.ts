@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvsWriter } from '../../../src/encoding/codec/etcd-kvs-writer.js';
-import { decodeEtcd, encodeEtcd } from '../../../src/encoding/codec/etcd-protocol.js';
+import { KvsWriter } from '../../../src/encoding/codec/etcd-kvs-writer.ts';
+import { decodeEtcd, encodeEtcd } from '../../../src/encoding/codec/etcd-protocol.ts';
 
 const kvs = [0n, 1n, 127n, 128n, 2n ** 63n, 2n ** 64n - 1n].flatMap((lease) =>
   [0, 1, 127, 128, 20_000, 300_000, 5, 40_000].map((size, version) => ({

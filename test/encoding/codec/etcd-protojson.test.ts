@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import protobuf from 'protobufjs';
-import { decodeEtcd, encodeEtcd, type MessageName } from '../../../src/encoding/codec/etcd-protocol.js';
-import { jsonOfProtobuf, protobufOfJson } from '../../../src/encoding/codec/etcd-protojson.js';
-import { projectRoot } from '../../tidy/source-tree.js';
+import { decodeEtcd, encodeEtcd, type MessageName } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { jsonOfProtobuf, protobufOfJson } from '../../../src/encoding/codec/etcd-protojson.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
 
 type Example = readonly [value: unknown, json: unknown];
 

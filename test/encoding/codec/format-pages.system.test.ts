@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { uncompressSync } from 'lz4-napi';
-import { startServer } from '../../integration/server-process.js';
+import { startServer } from '../../integration/server-process.ts';
 
 const KEY = randomBytes(32);
 const KEY_ID = createHmac('sha256', KEY).update('cairn key id').digest().subarray(0, 4);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
-import { FRAME_HEADER_BYTES, FrameSplitter, writeFrameHeader } from '../../../src/encoding/codec/frame.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { FRAME_HEADER_BYTES, FrameSplitter, writeFrameHeader } from '../../../src/encoding/codec/frame.ts';
 
 function framed(messages: readonly Uint8Array[]): Uint8Array {
   const total = messages.reduce((sum, message) => sum + FRAME_HEADER_BYTES + message.length, 0);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
-import { JsonScanner, jsonProblem, MAX_JSON_DEPTH, validateJson } from '../../../src/encoding/codec/json-scan.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { JsonScanner, jsonProblem, MAX_JSON_DEPTH, validateJson } from '../../../src/encoding/codec/json-scan.ts';
 
 const RUNS = Number(process.env['CAIRN_TEST_RUNS'] ?? 1000);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
-import { replaceKeptJson, rewriteKeptJson } from '../../../src/encoding/codec/kept-json.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { readCheckedJson } from '../../../src/encoding/codec/checked-json.ts';
+import { replaceKeptJson, rewriteKeptJson } from '../../../src/encoding/codec/kept-json.ts';
 
 const PATH = '/data/identity.json';
 

@@ -6,8 +6,8 @@ import {
   lz4Compress,
   lz4Decompress,
   lz4DecompressWithMargins,
-} from '../../../src/encoding/codec/lz4.js';
-import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.js';
+} from '../../../src/encoding/codec/lz4.ts';
+import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.ts';
 
 const MAX_BYTES = 8192;
 const decoder = new Lz4Decoder(MAX_BYTES);

@@ -1,6 +1,6 @@
 // Records what the native library decompresses. An isolated test imports this file first, because `lz4.ts` keeps the
 // function that it finds when it is loaded.
-import { requireNative } from '../../../src/base/native-module.js';
+import { requireNative } from '../../../src/base/native-module.ts';
 
 const library = requireNative('lz4-napi') as { uncompressSync: (input: Uint8Array) => Buffer };
 const { uncompressSync } = library;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { writeUint32 } from '../../../src/base/bytes.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { PEER_HEADER_BYTES, PeerFrameSplitter, encodePeerFrame } from '../../../src/encoding/codec/peer-frame.js';
+import { writeUint32 } from '../../../src/base/bytes.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { PEER_HEADER_BYTES, PeerFrameSplitter, encodePeerFrame } from '../../../src/encoding/codec/peer-frame.ts';
 
 const MAX_BODY_BYTES = 1000;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
-import { PEER_HEADER_BYTES } from '../../../src/encoding/codec/peer-frame.js';
-import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
-import { decodeTimestampRequest, encodeTimestampRequest } from '../../../src/encoding/codec/timestamp-protocol.js';
-import { decodePeerFrame, encodePeerFields, MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { PEER_HEADER_BYTES } from '../../../src/encoding/codec/peer-frame.ts';
+import { FrameReader } from '../../../src/replication/peers/frame-reader.ts';
+import { decodeTimestampRequest, encodeTimestampRequest } from '../../../src/encoding/codec/timestamp-protocol.ts';
+import { decodePeerFrame, encodePeerFields, MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.ts';
 
 test('integers up to 2^53 - 1 come back as numbers, from varints and fixed fields', async () => {
   await fc.assert(

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
+import { CairnError } from '../../../src/base/errors.ts';
 import {
   decodeError,
   decodeRequest,
   encodeError,
   encodeRequestFrame,
-} from '../../../src/encoding/codec/client-protocol.js';
-import { decodeEtcd, encodeEtcd } from '../../../src/encoding/codec/etcd-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../src/encoding/codec/frame.js';
-import { decodePeerMessage, peerWire } from '../../../src/encoding/codec/peer-protocol.js';
+} from '../../../src/encoding/codec/client-protocol.ts';
+import { decodeEtcd, encodeEtcd } from '../../../src/encoding/codec/etcd-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../src/encoding/codec/frame.ts';
+import { decodePeerMessage, peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
 
 const ROUND_TRIPS: Readonly<Record<string, (text: string) => unknown>> = {
   'a list in a request': (text) => {

@@ -1,6 +1,6 @@
-import { PLAIN } from '../../../src/base/key-id.js';
-import { KEY_BYTES, masterKey, type MasterKey } from '../../../src/encoding/codec/encryption-keys.js';
-import type { DirectoryKeys } from '../../../src/encoding/codec/keyring.js';
+import { PLAIN } from '../../../src/base/key-id.ts';
+import { KEY_BYTES, masterKey, type MasterKey } from '../../../src/encoding/codec/encryption-keys.ts';
+import type { DirectoryKeys } from '../../../src/encoding/codec/keyring.ts';
 
 /** The same key for the same number, from 0 to 255. */
 export function testKey(n: number): MasterKey {

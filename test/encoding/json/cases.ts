@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import { findPointer } from './find-pointer.js';
-import { lacksPublicData, PUBLIC_DATA } from './public-data.js';
+import { findPointer } from './find-pointer.ts';
+import { lacksPublicData, PUBLIC_DATA } from './public-data.ts';
 
 // The data of others, each case as the text that stands in the file: some give a member twice,
 // which JSON.parse would hide. Cases marked "disabled" there are for libraries that differ; all run

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
-import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
-import { LACKS_MERGE_CASES, LACKS_PATCH_CASES, mergePatchCases, patchCases, type PatchCase } from './cases.js';
-import { OWN_PATCH_CASES } from './own-cases.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { JsonPatch } from '../../../src/encoding/json/json-patch.ts';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.ts';
+import { LACKS_MERGE_CASES, LACKS_PATCH_CASES, mergePatchCases, patchCases, type PatchCase } from './cases.ts';
+import { OWN_PATCH_CASES } from './own-cases.ts';
 
 const MAX_BYTES = 1 << 20;
 

@@ -1,4 +1,4 @@
-import { Prng } from '../../../sim/prng.js';
+import { Prng } from '../../../sim/prng.ts';
 
 /** Its DFA needs a new state for nearly each character of `irregularText`. */
 export const COSTLY_PATTERN = 'a[ab]{900}[c-z]';

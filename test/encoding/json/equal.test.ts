@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { JsonText } from '../../../src/encoding/json/json-text.js';
-import { TextValue } from '../../../src/encoding/json/draft.js';
-import { equalValues, fingerprintOf } from '../../../src/encoding/json/equal.js';
+import { JsonText } from '../../../src/encoding/json/json-text.ts';
+import { TextValue } from '../../../src/encoding/json/draft.ts';
+import { equalValues, fingerprintOf } from '../../../src/encoding/json/equal.ts';
 
 function value(text: string): TextValue {
   return new TextValue(new JsonText(Buffer.from(text)), 0);

@@ -1,6 +1,6 @@
-import { JsonText } from '../../../src/encoding/json/json-text.js';
-import { MemberFinder } from '../../../src/encoding/json/member-finder.js';
-import { arrayIndex, parsePointer } from '../../../src/encoding/json/pointer.js';
+import { JsonText } from '../../../src/encoding/json/json-text.ts';
+import { MemberFinder } from '../../../src/encoding/json/member-finder.ts';
+import { arrayIndex, parsePointer } from '../../../src/encoding/json/pointer.ts';
 
 /**
  * The span of the value at a JSON pointer, or null when there is none or a name on the way is

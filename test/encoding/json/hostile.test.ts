@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { JsonText } from '../../../src/encoding/json/json-text.js';
-import { ABSENT_MEMBER, MemberFinder, REPEATED } from '../../../src/encoding/json/member-finder.js';
-import { merged, patched, refusal } from './text.js';
+import { JsonText } from '../../../src/encoding/json/json-text.ts';
+import { ABSENT_MEMBER, MemberFinder, REPEATED } from '../../../src/encoding/json/member-finder.ts';
+import { merged, patched, refusal } from './text.ts';
 
 // What a stranger may send to keep a leader busy. Each of these took minutes, all memory or the
 // whole stack if it were done as it is written; a test that hangs is ended by the runner.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { CairnError } from '../../../src/base/errors.js';
-import { shortened } from '../../../src/encoding/json/pointer.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { shortened } from '../../../src/encoding/json/pointer.ts';
 
 /** A validator for `assert.throws`. The message must consist of the members `path` and `reason`. */
 export function invalidQueryAt(path: string, message?: RegExp): (error: unknown) => true {

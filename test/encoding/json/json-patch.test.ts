@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
-import { patched, refusal } from './text.js';
+import { JsonPatch } from '../../../src/encoding/json/json-patch.ts';
+import { patched, refusal } from './text.ts';
 
 // What a JSON patch means is in conformance.test.ts and properties.test.ts. Here: the text that it
 // leaves, and its errors.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { merged, refusal } from './text.js';
+import { merged, refusal } from './text.ts';
 
 // What a merge patch means is in conformance.test.ts and properties.test.ts.
 

@@ -1,6 +1,6 @@
 // Cairn's own cases for JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7396). They run without the
 // public data.
-import type { PatchCase } from './cases.js';
+import type { PatchCase } from './cases.ts';
 
 /** The value, the patch, and the result. Without a result the patch must fail. */
 type Row = readonly [document: string, patch: string, result?: string];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { findPointer } from './find-pointer.js';
-import { refusal } from './text.js';
+import { findPointer } from './find-pointer.ts';
+import { refusal } from './text.ts';
 
 function found(text: string, pointer: string): string | null {
   const bytes = Buffer.from(text);

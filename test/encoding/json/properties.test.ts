@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
-import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
-import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { JsonPatch } from '../../../src/encoding/json/json-patch.ts';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.ts';
 import {
   applyToModel,
   escaped,
@@ -14,7 +14,7 @@ import {
   textOf,
   type Model,
   type ModelOperation,
-} from './model.js';
+} from './model.ts';
 
 const RUNS = Number(process.env['CAIRN_TEST_RUNS'] ?? 3000);
 const MAX_BYTES = 1 << 20;

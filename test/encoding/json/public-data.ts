@@ -2,7 +2,7 @@
 // where they come from.
 import fs from 'node:fs';
 import path from 'node:path';
-import { projectRoot } from '../../tidy/source-tree.js';
+import { projectRoot } from '../../tidy/source-tree.ts';
 
 export const PUBLIC_DATA = path.resolve(
   projectRoot(),

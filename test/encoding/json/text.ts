@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { CairnError } from '../../../src/base/errors.js';
-import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
-import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { JsonPatch } from '../../../src/encoding/json/json-patch.ts';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.ts';
 
 /** The patched text. */
 export function merged(target: string | null, patch: string, maxValueBytes = 1 << 20): string {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.ts';
 
 const STORED = '{"address":{"city":"Bern"},"tags":["a"],"lib":{"mod.rs":1},"1":["x"],"in":{"a":{"b":1}}}';
 

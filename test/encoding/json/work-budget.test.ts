@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseFilterText } from '../../../src/encoding/json/filter/parse-filter.js';
-import { PathReader } from '../../../src/encoding/json/filter/path-reader.js';
-import { spend, WorkBudget } from '../../../src/encoding/json/work-budget.js';
+import { parseFilterText } from '../../../src/encoding/json/filter/parse-filter.ts';
+import { PathReader } from '../../../src/encoding/json/filter/path-reader.ts';
+import { spend, WorkBudget } from '../../../src/encoding/json/work-budget.ts';
 
 test('the runs of a budget share its steps, and work outside of them has no limit', () => {
   const budget = new WorkBudget(10);

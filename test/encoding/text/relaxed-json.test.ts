@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { fromRelaxedJson } from '../../../src/encoding/text/relaxed-json.js';
+import { fromRelaxedJson } from '../../../src/encoding/text/relaxed-json.ts';
 
 test('names get quotes, and numbers keep every digit', () => {
   for (const [typed, json] of [

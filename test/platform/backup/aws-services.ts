@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import http, { type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { CREDENTIALS } from './s3-server.js';
+import { CREDENTIALS } from './s3-server.ts';
 
 const METADATA = '/latest/meta-data/iam/security-credentials/';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { createGzip, gunzipSync, type Gzip } from 'node:zlib';
-import { GzipCompressor } from '../../../src/platform/backup/compressor.js';
+import { GzipCompressor } from '../../../src/platform/backup/compressor.ts';
 
 const compressor = new GzipCompressor();
 

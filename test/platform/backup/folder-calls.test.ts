@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FolderCalls } from '../../../src/platform/backup/folder-calls.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
-import { PromptClock } from './prompt-clock.js';
+import { FolderCalls } from '../../../src/platform/backup/folder-calls.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
+import { PromptClock } from './prompt-clock.ts';
 
 test('a folder that hangs keeps two threads at most, and works again when it is back', async () => {
   const clock = new PromptClock();

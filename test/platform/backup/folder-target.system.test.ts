@@ -7,10 +7,10 @@ import { constants } from 'node:os';
 import { getSystemErrorName } from 'node:util';
 import path from 'node:path';
 import { test } from 'node:test';
-import { folderError } from '../../../src/platform/backup/folder-calls.js';
-import { FolderTarget } from '../../../src/platform/backup/folder-target.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { untilReal } from '../../ports/port-world.js';
+import { folderError } from '../../../src/platform/backup/folder-calls.ts';
+import { FolderTarget } from '../../../src/platform/backup/folder-target.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { untilReal } from '../../ports/port-world.ts';
 
 async function inFolder(body: (folder: string, target: FolderTarget) => Promise<void>): Promise<void> {
   const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));

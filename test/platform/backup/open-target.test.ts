@@ -3,10 +3,10 @@ import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import type { Environment } from '../../../src/platform/backup/aws-profile.js';
-import type { TargetSettings } from '../../../src/ports/backup-target.js';
-import { openTarget } from '../../../src/platform/backup/open-target.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
+import type { Environment } from '../../../src/platform/backup/aws-profile.ts';
+import type { TargetSettings } from '../../../src/ports/backup-target.ts';
+import { openTarget } from '../../../src/platform/backup/open-target.ts';
+import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.ts';
 
 const { accessKeyId, secretAccessKey } = CREDENTIALS;
 const NOWHERE = { HOME: '/nonexistent' };

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import test from 'node:test';
 import { inflateRawSync } from 'node:zlib';
-import { GzipCompressor } from '../../../src/platform/backup/compressor.js';
-import { gzipInParallel, gzipThreads } from '../../../src/platform/backup/parallel-gzip.js';
+import { GzipCompressor } from '../../../src/platform/backup/compressor.ts';
+import { gzipInParallel, gzipThreads } from '../../../src/platform/backup/parallel-gzip.ts';
 
 const MIB = 1 << 20;
 

@@ -1,5 +1,5 @@
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import type { Timer } from '../../../src/ports/clock.js';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import type { Timer } from '../../../src/ports/clock.ts';
 
 const LONGEST_PAUSE_MS = 10_000;
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { AwsProfile, type Environment } from '../../../src/platform/backup/aws-profile.js';
-import { bucketUrl, locate, type S3Location } from '../../../src/platform/backup/s3-address.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { AwsProfile, type Environment } from '../../../src/platform/backup/aws-profile.ts';
+import { bucketUrl, locate, type S3Location } from '../../../src/platform/backup/s3-address.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 /** Only computed: nothing is sent there. */
 function urlOf(t: TestContext, config: string, variables: Environment = {}, given: S3Location = {}): string {

@@ -4,13 +4,13 @@ import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { openTarget } from '../../../src/platform/backup/open-target.js';
-import type { BackupTarget } from '../../../src/ports/backup-target.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { AwsServices } from './aws-services.js';
-import { setAwsVariables } from './no-aws.js';
-import { PromptClock } from './prompt-clock.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
+import { openTarget } from '../../../src/platform/backup/open-target.ts';
+import type { BackupTarget } from '../../../src/ports/backup-target.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { AwsServices } from './aws-services.ts';
+import { setAwsVariables } from './no-aws.ts';
+import { PromptClock } from './prompt-clock.ts';
+import { BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.ts';
 
 /** In all texts, HOME and SERVICES stand for the folder and the URL of the test. */
 interface Machine {

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import http, { type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import type { CredentialSource, S3Credentials } from '../../../src/platform/backup/s3-credentials.js';
-import './no-aws.js';
-import { expectedSignature, sha256 } from './s3-signature.js';
+import type { CredentialSource, S3Credentials } from '../../../src/platform/backup/s3-credentials.ts';
+import './no-aws.ts';
+import { expectedSignature, sha256 } from './s3-signature.ts';
 
 export type S3Fault =
   /** There is no answer until the client gives up. */

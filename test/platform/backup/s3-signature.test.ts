@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { expectedSignature, sha256 } from './s3-signature.js';
+import { expectedSignature, sha256 } from './s3-signature.ts';
 
 const SCOPE = '20130524/us-east-1/s3/aws4_request';
 const SECRET = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY';

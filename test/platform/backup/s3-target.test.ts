@@ -3,11 +3,11 @@ import http from 'node:http';
 import https from 'node:https';
 import { test, type TestContext } from 'node:test';
 import { inspect } from 'node:util';
-import { S3Target, type S3TargetOptions } from '../../../src/platform/backup/s3-target.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { serve } from '../http/test-server.js';
-import { PromptClock } from './prompt-clock.js';
-import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.js';
+import { S3Target, type S3TargetOptions } from '../../../src/platform/backup/s3-target.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { serve } from '../http/test-server.ts';
+import { PromptClock } from './prompt-clock.ts';
+import { always, BUCKET, CREDENTIALS, REGION, S3Server, type S3Fault } from './s3-server.ts';
 
 interface World {
   readonly server: S3Server;

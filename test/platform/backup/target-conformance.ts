@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import type { BackupTarget } from '../../../src/ports/backup-target.js';
+import type { BackupTarget } from '../../../src/ports/backup-target.ts';
 
 /** One target, as two nodes see it. */
 export interface PlaceWorld {

@@ -1,13 +1,13 @@
 import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { FolderTarget } from '../../../src/platform/backup/folder-target.js';
-import { S3Target } from '../../../src/platform/backup/s3-target.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { MemoryTarget } from '../../../sim/ports/memory-target.js';
-import { placeConformance } from './target-conformance.js';
-import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.js';
+import { FolderTarget } from '../../../src/platform/backup/folder-target.ts';
+import { S3Target } from '../../../src/platform/backup/s3-target.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { MemoryTarget } from '../../../sim/ports/memory-target.ts';
+import { placeConformance } from './target-conformance.ts';
+import { always, BUCKET, CREDENTIALS, REGION, S3Server } from './s3-server.ts';
 
 placeConformance('a folder', async () => {
   const folder = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-backup-'));

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { listFromProc, listFromPs } from '../../../src/platform/child-processes/process-list.js';
+import { listFromProc, listFromPs } from '../../../src/platform/child-processes/process-list.ts';
 
 for (const [source, list] of [
   ['/proc/self', listFromProc],

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { newMark } from '../../../src/platform/child-processes/process-tree.js';
+import { newMark } from '../../../src/platform/child-processes/process-tree.ts';
 
 const MODULE = new URL('../../../src/platform/child-processes/process-tree.js', import.meta.url).href;
 

@@ -5,8 +5,8 @@ import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { DataDirectoryLock } from '../../../src/platform/disk/data-directory-lock.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { DataDirectoryLock } from '../../../src/platform/disk/data-directory-lock.ts';
 
 async function inDirectory(body: (directory: string) => Promise<void> | void): Promise<void> {
   const directory = await fs.mkdtemp(path.join(os.tmpdir(), 'cairn-lock-'));

@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { DescriptorReserve, type PortUsers } from '../../../src/platform/disk/descriptor-reserve.js';
-import { countFailedOpen } from '../../../src/platform/disk/failed-opens.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { DescriptorReserve, type PortUsers } from '../../../src/platform/disk/descriptor-reserve.ts';
+import { countFailedOpen } from '../../../src/platform/disk/failed-opens.ts';
 
 function failWith(code: string): never {
   throw Object.assign(new Error(code), { code });

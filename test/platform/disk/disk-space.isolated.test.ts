@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import childProcess from 'node:child_process';
 import fs from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { diskSpace, diskSpaceSync } from '../../../src/platform/disk/disk-space.js';
-import { NodeDisk } from '../../../src/platform/disk/node-disk.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { diskSpace, diskSpaceSync } from '../../../src/platform/disk/disk-space.ts';
+import { NodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 const MIB = 1 << 20;
 const VIRTIOFS = { type: 0x65735546, bsize: MIB, blocks: 1000, bavail: 10 };

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { constants } from 'node:os';
 import { test } from 'node:test';
 import { getSystemErrorName } from 'node:util';
-import { errorCodeOf } from '../../../src/platform/disk/error-code.js';
+import { errorCodeOf } from '../../../src/platform/disk/error-code.ts';
 
 const SOURCE = new URL('../../../../src/', import.meta.url);
 

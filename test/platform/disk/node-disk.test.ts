@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
-import { NodeDisk, NodeSyncDisk } from '../../../src/platform/disk/node-disk.js';
+import { NodeDisk, NodeSyncDisk } from '../../../src/platform/disk/node-disk.ts';
 
 test('while the process has no descriptor left, a file and a directory are opened later', async (t) => {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-disk-'));

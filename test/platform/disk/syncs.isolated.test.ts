@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { FileTarget } from '../../../src/cli/commands/transfer/file-target.js';
-import { replaceFile } from '../../../src/cli/connect/replace-file.js';
-import { NodeDisk } from '../../../src/platform/disk/node-disk.js';
-import { makePrivateDirectory, syncIfPossible } from '../../../src/platform/disk/user-files.js';
-import { AdminToken } from '../../../src/platform/secrets/admin-token.js';
-import { readNodeKeys } from '../../../src/platform/secrets/read-keys.js';
-import { runCli } from '../../cli/run-cli.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { FileTarget } from '../../../src/cli/commands/transfer/file-target.ts';
+import { replaceFile } from '../../../src/cli/connect/replace-file.ts';
+import { NodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { makePrivateDirectory, syncIfPossible } from '../../../src/platform/disk/user-files.ts';
+import { AdminToken } from '../../../src/platform/secrets/admin-token.ts';
+import { readNodeKeys } from '../../../src/platform/secrets/read-keys.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 /** Returns a function that tells whether the file or directory with a name was synced since the last question. */
 function watchSyncs(t: TestContext): (...names: string[]) => boolean[] {

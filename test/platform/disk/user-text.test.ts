@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { decodeUserText, uncheckedUtf8Chunks, utf8Bytes, utf8Chunks } from '../../../src/platform/disk/user-text.js';
+import { decodeUserText, uncheckedUtf8Chunks, utf8Bytes, utf8Chunks } from '../../../src/platform/disk/user-text.ts';
 
 const TEXT = '{"name":"Zoë 😀 €"}\r\nb\rc\n\ufeff';
 const little = (text: string): Buffer => Buffer.from(text, 'utf16le');

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
-import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from '../../../src/platform/grpc/limits.js';
-import { GO_PREFACE, repairFirstCall } from '../../../src/platform/grpc/url-authority.js';
+import { DEFAULT_GRPC_LIMITS, type GrpcLimits } from '../../../src/platform/grpc/limits.ts';
+import { GO_PREFACE, repairFirstCall } from '../../../src/platform/grpc/url-authority.ts';
 
 const ACK = '000000040100000000';
 const PING = `000008060000000000${'00'.repeat(8)}`;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { chooseServer } from '../../../src/platform/http/choose-server.js';
-import { findUws, type UwsSearch } from '../../../src/platform/http/uws-library.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { chooseServer } from '../../../src/platform/http/choose-server.ts';
+import { findUws, type UwsSearch } from '../../../src/platform/http/uws-library.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 /** A folder of packages with one that is installed as uWebSockets.js. */
 function installed(t: TestContext, name: string, version: string, code = ''): string {

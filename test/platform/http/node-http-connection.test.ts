@@ -3,12 +3,12 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Prng } from '../../../sim/prng.js';
-import { InputScheduler } from '../../../src/platform/network/input-scheduler.js';
-import { NodeHttpConnection } from '../../../src/platform/http/node-http-connection.js';
-import { HttpRouter } from '../../../src/platform/http/router.js';
-import type { RouteHandler } from '../../../src/ports/http.js';
-import { echo, get } from '../../ports/http-conformance.js';
+import { Prng } from '../../../sim/prng.ts';
+import { InputScheduler } from '../../../src/platform/network/input-scheduler.ts';
+import { NodeHttpConnection } from '../../../src/platform/http/node-http-connection.ts';
+import { HttpRouter } from '../../../src/platform/http/router.ts';
+import type { RouteHandler } from '../../../src/ports/http.ts';
+import { echo, get } from '../../ports/http-conformance.ts';
 
 const CHUNKED = 'PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { NodeHttp } from '../../../src/platform/http/node-http.js';
-import type { HttpResponse } from '../../../src/ports/http.js';
+import { NodeHttp } from '../../../src/platform/http/node-http.ts';
+import type { HttpResponse } from '../../../src/ports/http.ts';
 
 const READ_BYTES = 64 << 10;
 

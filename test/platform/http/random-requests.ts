@@ -1,7 +1,7 @@
 // Generates what a connection may receive: a few requests, some of them odd or damaged. Each character is one byte.
 
 import { METHODS } from 'node:http';
-import type { Prng } from '../../../sim/prng.js';
+import type { Prng } from '../../../sim/prng.ts';
 
 const TARGETS = ['/', '/api/v1/kv/user:1', '/a%20b?x=1&y', '/\xc3\xa9?\xff', '/a#b?c', '//{"a"}|\\^`'];
 const ODD_TARGETS = ['*', 'http://host/a', 'host:80', '', '/a b'];

@@ -1,6 +1,6 @@
 import { createServer, IncomingMessage } from 'node:http';
 import { Duplex } from 'node:stream';
-import { MAX_HEAD_BYTES } from '../../../src/ports/http.js';
+import { MAX_HEAD_BYTES } from '../../../src/ports/http.ts';
 
 /** Collects its body without the ticks of a stream. */
 export class ReferenceRequest extends IncomingMessage {

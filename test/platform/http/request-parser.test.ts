@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Prng } from '../../../sim/prng.js';
-import { MalformedRequest, type RequestHead } from '../../../src/platform/http/request-head.js';
-import { RequestParser } from '../../../src/platform/http/request-parser.js';
-import { MAX_HEAD_BYTES } from '../../../src/ports/http.js';
-import { randomInput, randomPieces } from './random-requests.js';
-import { ReferenceParser, type ReferenceRequest } from './reference-parser.js';
+import { Prng } from '../../../sim/prng.ts';
+import { MalformedRequest, type RequestHead } from '../../../src/platform/http/request-head.ts';
+import { RequestParser } from '../../../src/platform/http/request-parser.ts';
+import { MAX_HEAD_BYTES } from '../../../src/ports/http.ts';
+import { randomInput, randomPieces } from './random-requests.ts';
+import { ReferenceParser, type ReferenceRequest } from './reference-parser.ts';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3000);

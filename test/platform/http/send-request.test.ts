@@ -8,11 +8,11 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { brotliCompressSync, deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
-import { fetchNode } from '../../../src/cli/connect/fetch-node.js';
-import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.js';
-import { sendRequest, type OutgoingRequest } from '../../../src/platform/http/send-request.js';
-import { until } from '../../integration/data-directory.js';
-import { listenDuring, serve } from './test-server.js';
+import { fetchNode } from '../../../src/cli/connect/fetch-node.ts';
+import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.ts';
+import { sendRequest, type OutgoingRequest } from '../../../src/platform/http/send-request.ts';
+import { until } from '../../integration/data-directory.ts';
+import { listenDuring, serve } from './test-server.ts';
 
 async function textAt(url: URL, request: OutgoingRequest = {}): Promise<string> {
   return (await sendRequest(url, request)).text();

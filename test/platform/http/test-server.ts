@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { afterwards } from '../../integration/data-directory.js';
+import { afterwards } from '../../integration/data-directory.ts';
 
 /** Listens on loopback until the test ends, and resolves with the port. */
 export async function listenDuring(t: TestContext, server: Server, port = 0): Promise<number> {

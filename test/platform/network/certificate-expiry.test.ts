@@ -3,13 +3,13 @@ import { X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.js';
-import { authorityExpiries, certificatesIn, ExpiryMonitor } from '../../../src/platform/network/certificate-expiry.js';
-import { MirrorCaExpiries } from '../../../src/platform/network/mirror-source.js';
-import { NodeTls } from '../../../src/platform/network/node-tls.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { LogLines } from '../../server/api/log-lines.js';
+import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.ts';
+import { authorityExpiries, certificatesIn, ExpiryMonitor } from '../../../src/platform/network/certificate-expiry.ts';
+import { MirrorCaExpiries } from '../../../src/platform/network/mirror-source.ts';
+import { NodeTls } from '../../../src/platform/network/node-tls.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { LogLines } from '../../server/api/log-lines.ts';
 
 const endOf = ({ cert }: { cert: string }): number => Date.parse(new X509Certificate(cert).validTo);
 

@@ -6,9 +6,9 @@ import {
   makeAuthority,
   makeNodeCertificate,
   renewCertificate,
-} from '../../../src/cli/commands/admin/make-certificate.js';
-import { Certificates, type CertificateFiles } from '../../../src/platform/network/certificates.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+} from '../../../src/cli/commands/admin/make-certificate.ts';
+import { Certificates, type CertificateFiles } from '../../../src/platform/network/certificates.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 const authority = await makeAuthority(2);
 const own = await makeNodeCertificate(authority, 'n1', ['localhost'], 1);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { InputScheduler } from '../../../src/platform/network/input-scheduler.js';
+import { InputScheduler } from '../../../src/platform/network/input-scheduler.ts';
 
 /** Each request takes 3 ms, in a promise if it was held. */
 function flooded(requests: number) {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.js';
-import { openSourceAccess } from '../../../src/platform/network/mirror-source.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.ts';
+import { openSourceAccess } from '../../../src/platform/network/mirror-source.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 test('the token is read anew each time, as any editor has saved it', async (t) => {
   const file = join(temporaryDirectory(t), 'token');

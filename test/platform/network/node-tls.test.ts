@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { copyFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeTls, type NodeTlsOptions } from '../../../src/platform/network/node-tls.js';
-import { LogLines } from '../../server/api/log-lines.js';
-import { CertificateFolder } from '../../integration/certificate-folder.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { writePublicCertificate } from '../../integration/public-authority.js';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeTls, type NodeTlsOptions } from '../../../src/platform/network/node-tls.ts';
+import { LogLines } from '../../server/api/log-lines.ts';
+import { CertificateFolder } from '../../integration/certificate-folder.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { writePublicCertificate } from '../../integration/public-authority.ts';
 
 const NONE = {
   nodeId: 'n1',

@@ -7,10 +7,10 @@ import {
   makeNodeCertificate,
   makeUserCertificate,
   type KeyAndCertificate,
-} from '../../../src/cli/commands/admin/make-certificate.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import type { Connection } from '../../../src/ports/network.js';
-import { until } from '../../integration/data-directory.js';
+} from '../../../src/cli/commands/admin/make-certificate.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import type { Connection } from '../../../src/ports/network.ts';
+import { until } from '../../integration/data-directory.ts';
 
 const MODES = ['off', 'optional', 'required'] as const;
 type Mode = (typeof MODES)[number];

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import net from 'node:net';
 import { test } from 'node:test';
-import { sendQueueBytes } from '../../../src/platform/network/send-queues.js';
-import { until } from '../../integration/data-directory.js';
+import { sendQueueBytes } from '../../../src/platform/network/send-queues.ts';
+import { until } from '../../integration/data-directory.ts';
 
 const skip = !existsSync('/proc/self/net/tcp') && 'this system does not list its sockets';
 

@@ -4,17 +4,17 @@ import { dirname, join, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import test from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { FromPlugin, ToPlugin } from '../../../src/base/plugin-messages.js';
-import { parsePlugins } from '../../../src/server/config/plugins.js';
-import { PluginChannel } from '../../../src/platform/plugins/plugin-channel.js';
-import { findPluginModule } from '../../../src/platform/plugins/plugin-module.js';
+import type { FromPlugin, ToPlugin } from '../../../src/base/plugin-messages.ts';
+import { parsePlugins } from '../../../src/server/config/plugins.ts';
+import { PluginChannel } from '../../../src/platform/plugins/plugin-channel.ts';
+import { findPluginModule } from '../../../src/platform/plugins/plugin-module.ts';
 import {
   MAX_OUTPUT_LINE_LENGTH,
   MAX_OUTPUT_LINES_PER_SECOND,
   PluginOutput,
-} from '../../../src/platform/plugins/plugin-output.js';
-import { LogLines } from '../../server/api/log-lines.js';
-import { temporaryDirectory, until } from '../../integration/data-directory.js';
+} from '../../../src/platform/plugins/plugin-output.ts';
+import { LogLines } from '../../server/api/log-lines.ts';
+import { temporaryDirectory, until } from '../../integration/data-directory.ts';
 
 type Message = ToPlugin | FromPlugin;
 

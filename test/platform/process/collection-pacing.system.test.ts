@@ -8,8 +8,8 @@ import {
   heapGrowthPercent,
   isFullCollection,
   paceCollections,
-} from '../../../src/platform/process/collection-pacing.js';
-import { garbageCollector } from '../../../src/platform/process/garbage-collector.js';
+} from '../../../src/platform/process/collection-pacing.ts';
+import { garbageCollector } from '../../../src/platform/process/garbage-collector.ts';
 
 const MIB = 1 << 20;
 

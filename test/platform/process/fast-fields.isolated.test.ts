@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
-import { garbageCollector } from '../../../src/platform/process/garbage-collector.js';
-import { MergingCursor } from '../../../src/storage/lsm/cursors/merging-cursor.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
+import { garbageCollector } from '../../../src/platform/process/garbage-collector.ts';
+import { MergingCursor } from '../../../src/storage/lsm/cursors/merging-cursor.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
 
 test('in a node, a cursor keeps fast fields although collections free all earlier cursors', async (t) => {
   await (await startInProcess(temporaryDirectory(t), [])).stop();

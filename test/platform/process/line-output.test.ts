@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LineOutput } from '../../../src/platform/process/line-output.js';
+import { LineOutput } from '../../../src/platform/process/line-output.ts';
 
 /** Takes `room` bytes, then fails with `code`. */
 class Sink {

@@ -8,7 +8,7 @@ import {
   concurrentDiskReads,
   machineLimits,
   type MachineLimits,
-} from '../../../src/platform/process/machine-limits.js';
+} from '../../../src/platform/process/machine-limits.ts';
 
 const NONE = { cores: Infinity, memoryBytes: Infinity };
 const V2_MOUNT = '35 24 0:30 / /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw,nsdelegate\n';

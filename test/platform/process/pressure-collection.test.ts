@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { MemoryPressure } from '../../../src/platform/process/pressure-collection.js';
+import { MemoryPressure } from '../../../src/platform/process/pressure-collection.ts';
 
 /** The sizes of the buffers at which a process with a limit of 600 collects. */
 function collectionsOf(rss: number, sizes: readonly number[], freedBytes = 0): number[] {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
 
 /** Whether a new place in the code still makes young objects, after its earlier objects have survived. */
 function staysYoung(): boolean {

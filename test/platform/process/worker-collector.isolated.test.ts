@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { garbageCollector } from '../../../src/platform/process/garbage-collector.js';
-import { workerCollector } from '../../../src/platform/process/pressure-collection.js';
+import { garbageCollector } from '../../../src/platform/process/garbage-collector.ts';
+import { workerCollector } from '../../../src/platform/process/pressure-collection.ts';
 
 const MIB = 1 << 20;
 const collect = garbageCollector();

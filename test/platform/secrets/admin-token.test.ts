@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import fs, { readFileSync, utimesSync } from 'node:fs';
 import { test } from 'node:test';
-import { AdminToken } from '../../../src/platform/secrets/admin-token.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { AdminToken } from '../../../src/platform/secrets/admin-token.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 test('the token of a reset ends after an hour on a node with encryption, and only there', (t) => {
   const dataDir = temporaryDirectory(t);

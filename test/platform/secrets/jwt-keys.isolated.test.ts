@@ -3,12 +3,12 @@ import type { RequestListener } from 'node:http';
 import https from 'node:https';
 import { test, type TestContext } from 'node:test';
 import tls from 'node:tls';
-import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { JwtKeys } from '../../../src/platform/secrets/jwt-keys.js';
-import { IssuerKey, startJwksServer } from '../../database/access/jwks-server.js';
-import { LogLines } from '../../server/api/log-lines.js';
-import { listenDuring, serve } from '../http/test-server.js';
+import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { JwtKeys } from '../../../src/platform/secrets/jwt-keys.ts';
+import { IssuerKey, startJwksServer } from '../../database/access/jwks-server.ts';
+import { LogLines } from '../../server/api/log-lines.ts';
+import { listenDuring, serve } from '../http/test-server.ts';
 
 const key = new IssuerKey('first');
 const authority = await makeAuthority(1);

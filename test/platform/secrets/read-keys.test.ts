@@ -4,13 +4,13 @@ import { chmodSync, linkSync, mkdirSync, readFileSync, symlinkSync, writeFileSyn
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { keyLine, type KeyList } from '../../../src/encoding/codec/encryption-keys.js';
-import { runKeyCommand } from '../../../src/platform/secrets/key-command.js';
-import { listProcesses } from '../../../src/platform/child-processes/process-list.js';
-import { MAX_KEY_TEXT_BYTES, readNodeKeys, type NodeKeyOptions } from '../../../src/platform/secrets/read-keys.js';
-import { testKey } from '../../encoding/codec/test-keys.js';
-import { temporaryDirectory, until } from '../../integration/data-directory.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { keyLine, type KeyList } from '../../../src/encoding/codec/encryption-keys.ts';
+import { runKeyCommand } from '../../../src/platform/secrets/key-command.ts';
+import { listProcesses } from '../../../src/platform/child-processes/process-list.ts';
+import { MAX_KEY_TEXT_BYTES, readNodeKeys, type NodeKeyOptions } from '../../../src/platform/secrets/read-keys.ts';
+import { testKey } from '../../encoding/codec/test-keys.ts';
+import { temporaryDirectory, until } from '../../integration/data-directory.ts';
 
 const [NEW, OLD] = [testKey(1), testKey(2)];
 const TEXT = `${keyLine(NEW)}\n${keyLine(OLD)}\n`;

@@ -4,12 +4,12 @@ import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { loadConfig } from '../../../src/server/config/load.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { AllowList } from '../../../src/platform/sinks/allow-list.js';
-import { NodeSinks } from '../../../src/platform/sinks/node-sinks.js';
-import type { FilesSpec } from '../../../src/ports/sink.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { AllowList } from '../../../src/platform/sinks/allow-list.ts';
+import { NodeSinks } from '../../../src/platform/sinks/node-sinks.ts';
+import type { FilesSpec } from '../../../src/ports/sink.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 const REFUSED = { code: 'feed_refused' };
 const NO_AWS = { AWS_CONFIG_FILE: '/nonexistent/config', AWS_SHARED_CREDENTIALS_FILE: '/nonexistent/credentials' };

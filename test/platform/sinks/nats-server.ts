@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { jetstreamManager, type JetStreamManager, type StreamConfig } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
-import { localPort } from '../../../bench/runner/loopback.js';
-import { pathOf } from '../../deploy/tool.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import { pathOf } from '../../deploy/tool.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
 
 export interface NatsServerOptions {
   readonly token?: string;

@@ -8,12 +8,12 @@ import type { AddressInfo, Server, Socket } from 'node:net';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { inspect, promisify } from 'node:util';
-import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeSinks } from '../../../src/platform/sinks/node-sinks.js';
-import type { Timer } from '../../../src/ports/clock.js';
-import { SinkError, type MessageSink, type NatsSpec, type WebhookSpec } from '../../../src/ports/sink.js';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
+import { makeAuthority, makeNodeCertificate } from '../../../src/cli/commands/admin/make-certificate.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeSinks } from '../../../src/platform/sinks/node-sinks.ts';
+import type { Timer } from '../../../src/ports/clock.ts';
+import { SinkError, type MessageSink, type NatsSpec, type WebhookSpec } from '../../../src/ports/sink.ts';
+import { afterwards, temporaryDirectory } from '../../integration/data-directory.ts';
 
 /** Its timers fire only when the test moves it. */
 export class SinkClock extends NodeClock {

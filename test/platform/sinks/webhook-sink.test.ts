@@ -8,11 +8,11 @@ import net from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Webhook } from 'standardwebhooks';
-import { localPort } from '../../../bench/runner/loopback.js';
-import { MAX_RETRY_AFTER_MS, parseRetryAfter } from '../../../src/platform/sinks/webhook-sink.js';
-import { SINK_TIMEOUT_MS, type WebhookSpec } from '../../../src/ports/sink.js';
-import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { projectRoot } from '../../tidy/source-tree.js';
+import { localPort } from '../../../bench/runner/loopback.ts';
+import { MAX_RETRY_AFTER_MS, parseRetryAfter } from '../../../src/platform/sinks/webhook-sink.ts';
+import { SINK_TIMEOUT_MS, type WebhookSpec } from '../../../src/ports/sink.ts';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
 import {
   failureOf,
   listen,
@@ -22,7 +22,7 @@ import {
   SinkClock,
   startReceiver,
   UNSHOWN,
-} from './receiver.js';
+} from './receiver.ts';
 
 const secretOf = (letter: string): string => `whsec_${Buffer.alloc(32, letter).toString('base64')}`;
 const [SECRET, OLD_SECRET] = [secretOf('n'), secretOf('o')];

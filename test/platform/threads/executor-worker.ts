@@ -1,8 +1,8 @@
 import { threadId } from 'node:worker_threads';
-import { CairnError, CorruptionError } from '../../../src/base/errors.js';
-import { jobAnswerOf, type JobAnswer } from '../../../src/platform/threads/job-errors.js';
-import { jobRunner } from '../../../src/platform/threads/job-runner.js';
-import { DiskError } from '../../../src/ports/disk.js';
+import { CairnError, CorruptionError } from '../../../src/base/errors.ts';
+import { jobAnswerOf, type JobAnswer } from '../../../src/platform/threads/job-errors.ts';
+import { jobRunner } from '../../../src/platform/threads/job-runner.ts';
+import { DiskError } from '../../../src/ports/disk.ts';
 
 /** The worker of piscina-executor.system.test.ts. */
 export type TestJobs = {

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { NodeDisk } from '../../../src/platform/disk/node-disk.js';
-import { startPageReaderThread } from '../../../src/platform/threads/page-reader-thread.js';
-import { visitRows } from '../../../src/storage/engine/visit-rows.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { directoryKeys, testKey } from '../../encoding/codec/test-keys.js';
+import { NodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { startPageReaderThread } from '../../../src/platform/threads/page-reader-thread.ts';
+import { visitRows } from '../../../src/storage/engine/visit-rows.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { directoryKeys, testKey } from '../../encoding/codec/test-keys.ts';
 import {
   bytesOf,
   InlineExecutor,
@@ -16,7 +16,7 @@ import {
   putRecord,
   StandingClock,
   write,
-} from '../../storage/engine/engine-harness.js';
+} from '../../storage/engine/engine-harness.ts';
 
 test('a thread reads a page of an encrypted table, and its blocks count as cache misses', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'cairn-page-reader-'));

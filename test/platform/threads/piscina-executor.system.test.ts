@@ -4,12 +4,12 @@ import path from 'node:path';
 import { after, test } from 'node:test';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { CairnError } from '../../../src/base/errors.js';
-import { takeFailedOpens } from '../../../src/platform/disk/failed-opens.js';
-import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
-import { DiskError } from '../../../src/ports/disk.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import type { TestJobs } from './executor-worker.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { takeFailedOpens } from '../../../src/platform/disk/failed-opens.ts';
+import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.ts';
+import { DiskError } from '../../../src/ports/disk.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import type { TestJobs } from './executor-worker.ts';
 
 const executors: PiscinaExecutor<TestJobs>[] = [];
 after(() => Promise.all(executors.map((executor) => executor.close())));

@@ -6,12 +6,12 @@ import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { NodeDisk } from '../../../src/platform/disk/node-disk.js';
-import { NodeBlockReaderThread } from '../../../src/platform/threads/block-reader-thread.js';
-import { startPageReaderThread } from '../../../src/platform/threads/page-reader-thread.js';
-import type { EngineOptions } from '../../../src/storage/engine/engine-options.js';
-import { visitRows } from '../../../src/storage/engine/visit-rows.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { NodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { NodeBlockReaderThread } from '../../../src/platform/threads/block-reader-thread.ts';
+import { startPageReaderThread } from '../../../src/platform/threads/page-reader-thread.ts';
+import type { EngineOptions } from '../../../src/storage/engine/engine-options.ts';
+import { visitRows } from '../../../src/storage/engine/visit-rows.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 import {
   bytesOf,
   InlineExecutor,
@@ -20,7 +20,7 @@ import {
   putRecord,
   StandingClock,
   write,
-} from '../../storage/engine/engine-harness.js';
+} from '../../storage/engine/engine-harness.ts';
 
 const TABLES = 6;
 const PAGE_READER = { pageThreads: { start: startPageReaderThread, maxThreads: 1 } };

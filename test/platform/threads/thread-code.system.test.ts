@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { readPoolCode } from '../../../src/platform/threads/thread-code.js';
-import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
+import { readPoolCode } from '../../../src/platform/threads/thread-code.ts';
+import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.ts';
 
 test("the stack of a job's error names its functions, and their lines in the bundled file", async (t) => {
   const executor = new PiscinaExecutor({ ...readPoolCode(), backgroundThreads: 1 });

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { test } from 'node:test';
-import type { EngineJobs } from '../../../src/storage/engine/jobs/jobs.js';
-import { readPoolCode } from '../../../src/platform/threads/thread-code.js';
-import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.js';
+import type { EngineJobs } from '../../../src/storage/engine/jobs/jobs.ts';
+import { readPoolCode } from '../../../src/platform/threads/thread-code.ts';
+import { PiscinaExecutor } from '../../../src/platform/threads/piscina-executor.ts';
 
 const ARENA_BYTES = 1 << 20;
 /**

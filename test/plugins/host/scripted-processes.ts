@@ -1,12 +1,12 @@
-import { Prng } from '../../../sim/prng.js';
-import type { CallMessage, FromPlugin, ToPlugin } from '../../../src/base/plugin-messages.js';
-import { parsePlugins } from '../../../src/server/config/plugins.js';
-import { Plugins } from '../../../src/plugins/host/plugins.js';
-import type { PluginEvents, PluginProcess } from '../../../src/ports/plugins.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
-import { LogLines } from '../../server/api/log-lines.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { CallMessage, FromPlugin, ToPlugin } from '../../../src/base/plugin-messages.ts';
+import { parsePlugins } from '../../../src/server/config/plugins.ts';
+import { Plugins } from '../../../src/plugins/host/plugins.ts';
+import type { PluginEvents, PluginProcess } from '../../../src/ports/plugins.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
+import { LogLines } from '../../server/api/log-lines.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 export const REQUEST_TIMEOUT_MS = 3000;
 

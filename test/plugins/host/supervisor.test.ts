@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { PluginJson } from '../../../src/base/plugin-json.js';
-import { ABANDONED_MS, MAX_PLUGIN_CALLS } from '../../../src/plugins/host/calls-under-way.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
-import { pluginWorld, REQUEST_TIMEOUT_MS, type PluginWorld } from './scripted-processes.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { PluginJson } from '../../../src/base/plugin-json.ts';
+import { ABANDONED_MS, MAX_PLUGIN_CALLS } from '../../../src/plugins/host/calls-under-way.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
+import { pluginWorld, REQUEST_TIMEOUT_MS, type PluginWorld } from './scripted-processes.ts';
 
 const CALL = { method: 'POST', path: '/transfer', query: '', body: null, user: null, token: '' };
 

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient } from '../../../src/client/index.js';
-import { Models } from '../../../src/plugins/models/models.js';
-import type { Runtime } from '../../../src/plugins/models/runtime/runtime.js';
-import { sha256Of } from '../../../src/plugins/models/store/parts.js';
-import type { Caller } from '../../../src/plugins/models/model.js';
+import type { CairnClient } from '../../../src/client/index.ts';
+import { Models } from '../../../src/plugins/models/models.ts';
+import type { Runtime } from '../../../src/plugins/models/runtime/runtime.ts';
+import { sha256Of } from '../../../src/plugins/models/store/parts.ts';
+import type { Caller } from '../../../src/plugins/models/model.ts';
 
 const FILE = Uint8Array.of(1);
 const STORED = { version: 1, upload: 'u', sha256: sha256Of(FILE), bytes: 1, inputs: [], outputs: [] };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FeatureReader, parseExact, type Feature } from '../../../src/plugins/models/predict/features.js';
+import { FeatureReader, parseExact, type Feature } from '../../../src/plugins/models/predict/features.ts';
 
 function read(shape: readonly number[], paths: readonly string[], value: unknown): Feature {
   return new FeatureReader([{ name: 'x', datatype: 'FP32', shape, paths }]).read({ value })[0]!;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { importsOf } from '../../tidy/imports.js';
-import { projectRoot, readSourceTree } from '../../tidy/source-tree.js';
+import { importsOf } from '../../tidy/imports.ts';
+import { projectRoot, readSourceTree } from '../../tidy/source-tree.ts';
 
 const OWN = 'src/plugins/models/';
 const ALLOWED =

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { parse } from 'yaml';
-import { JsonText } from '../../../src/encoding/json/json-text.js';
-import { compileSchema } from '../../../src/encoding/json/schema/compile.js';
-import { PUBLIC_DATA } from '../../encoding/json/public-data.js';
+import { JsonText } from '../../../src/encoding/json/json-text.ts';
+import { compileSchema } from '../../../src/encoding/json/schema/compile.ts';
+import { PUBLIC_DATA } from '../../encoding/json/public-data.ts';
 
 export const FOLDER = 'open-inference-protocol';
 

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { after, before, test } from 'node:test';
-import { DATATYPES, type Datatype } from '../../../src/plugins/models/tensor.js';
-import { lacksPublicData } from '../../encoding/json/public-data.js';
-import { startPluginNode, type PluginAnswer, type PluginNode } from '../runtime/start-plugin-node.js';
-import { projectRoot } from '../../tidy/source-tree.js';
-import { FOLDER, InferenceSchemas } from './inference-schemas.js';
-import { onnxModel } from './onnx-writer.js';
-import { identityModel, scaleModel } from './sample-models.js';
-import { samples, trainBoostedTrees } from './trainers.js';
+import { DATATYPES, type Datatype } from '../../../src/plugins/models/tensor.ts';
+import { lacksPublicData } from '../../encoding/json/public-data.ts';
+import { startPluginNode, type PluginAnswer, type PluginNode } from '../runtime/start-plugin-node.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
+import { FOLDER, InferenceSchemas } from './inference-schemas.ts';
+import { onnxModel } from './onnx-writer.ts';
+import { identityModel, scaleModel } from './sample-models.ts';
+import { samples, trainBoostedTrees } from './trainers.ts';
 
 /** The ends of the range of each datatype. */
 const ELEMENTS: Readonly<Record<Datatype, readonly unknown[]>> = {

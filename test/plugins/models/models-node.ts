@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { PredictionJson, PushJson } from '../../../src/plugins/models/model-json.js';
-import type { PluginAnswer, PluginNode } from '../runtime/start-plugin-node.js';
+import type { PredictionJson, PushJson } from '../../../src/plugins/models/model-json.ts';
+import type { PluginAnswer, PluginNode } from '../runtime/start-plugin-node.ts';
 
 export const MODELS = '/models/v2/models';
 

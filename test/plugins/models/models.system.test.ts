@@ -3,17 +3,17 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import type { ModelListJson } from '../../../src/plugins/models/model-json.js';
-import type { Models } from '../../../src/plugins/models/models.js';
-import { Lane } from '../../../src/plugins/models/runtime/lane.js';
-import { Scorer } from '../../../src/plugins/models/score/scorer.js';
-import type { Change, Plugin } from '../../../src/plugins/runtime/types.js';
-import { until } from '../../integration/data-directory.js';
-import { startPluginNode } from '../runtime/start-plugin-node.js';
-import { assertProblem, ModelCalls } from './models-node.js';
-import { onnxModel, type Attribute, type ValueInfo } from './onnx-writer.js';
-import { endlessModel, identityModel, scaleModel, tableModel } from './sample-models.js';
-import { samples, trainBoostedTrees, trainLogisticRegression } from './trainers.js';
+import type { ModelListJson } from '../../../src/plugins/models/model-json.ts';
+import type { Models } from '../../../src/plugins/models/models.ts';
+import { Lane } from '../../../src/plugins/models/runtime/lane.ts';
+import { Scorer } from '../../../src/plugins/models/score/scorer.ts';
+import type { Change, Plugin } from '../../../src/plugins/runtime/types.ts';
+import { until } from '../../integration/data-directory.ts';
+import { startPluginNode } from '../runtime/start-plugin-node.ts';
+import { assertProblem, ModelCalls } from './models-node.ts';
+import { onnxModel, type Attribute, type ValueInfo } from './onnx-writer.ts';
+import { endlessModel, identityModel, scaleModel, tableModel } from './sample-models.ts';
+import { samples, trainBoostedTrees, trainLogisticRegression } from './trainers.ts';
 
 const score = [
   { model: 'late', prefix: 'user:', into: 'score:' },

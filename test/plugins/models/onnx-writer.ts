@@ -1,7 +1,7 @@
 // Writes ONNX files, which are Protocol Buffers. The numbers of the fields are those of onnx.proto.
 
 import protobuf from 'protobufjs';
-import type { Datatype } from '../../../src/plugins/models/model-json.js';
+import type { Datatype } from '../../../src/plugins/models/model-json.ts';
 
 export interface ValueInfo {
   readonly name: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OptionsError } from '../../../src/plugins/runtime/index.js';
-import { checkedOptions } from '../../../src/plugins/models/options.js';
+import { OptionsError } from '../../../src/plugins/runtime/index.ts';
+import { checkedOptions } from '../../../src/plugins/models/options.ts';
 
 const score = { model: 'churn', prefix: 'user:', into: 'score:' };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hasIndependentRows } from '../../../src/plugins/models/predict/row-independence.js';
-import { onnxModel, type Constant, type Node } from './onnx-writer.js';
-import { samples, trainBoostedTrees, trainLogisticRegression } from './trainers.js';
+import { hasIndependentRows } from '../../../src/plugins/models/predict/row-independence.ts';
+import { onnxModel, type Constant, type Node } from './onnx-writer.ts';
+import { samples, trainBoostedTrees, trainLogisticRegression } from './trainers.ts';
 
 const INPUTS = [
   { name: 'x', datatype: 'FP32', shape: [-1, 2] },

@@ -1,6 +1,6 @@
 // Models whose answers are known without training. Each has the input `x` and the output `y`.
 
-import { onnxModel, type Graph, type ValueInfo } from './onnx-writer.js';
+import { onnxModel, type Graph, type ValueInfo } from './onnx-writer.ts';
 
 export function identityModel(datatype: ValueInfo['datatype'], shape: readonly number[]): Uint8Array {
   return onnxModel({

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { startPluginNode } from '../runtime/start-plugin-node.js';
-import { projectRoot } from '../../tidy/source-tree.js';
-import { ModelCalls } from './models-node.js';
+import { startPluginNode } from '../runtime/start-plugin-node.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
+import { ModelCalls } from './models-node.ts';
 
 interface Export {
   readonly name: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { elementsOf, tensorOf, type Datatype } from '../../../src/plugins/models/tensor.js';
+import { elementsOf, tensorOf, type Datatype } from '../../../src/plugins/models/tensor.ts';
 
 const through = (datatype: Datatype, elements: readonly unknown[]): unknown[] =>
   elementsOf(tensorOf(datatype, [elements.length], elements, 'x'));

@@ -1,7 +1,7 @@
 // Two small trainers. Each gives an ONNX file from `x` [-1,3] to `y` [-1,1], and its own prediction
 // for a row, which does not pass through ONNX.
 
-import { onnxModel, type Graph } from './onnx-writer.js';
+import { onnxModel, type Graph } from './onnx-writer.ts';
 
 export interface Samples {
   readonly rows: readonly (readonly number[])[];

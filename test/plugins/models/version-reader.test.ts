@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { CairnClient } from '../../../src/client/index.js';
-import { VersionReader } from '../../../src/plugins/models/models.js';
+import type { CairnClient } from '../../../src/client/index.ts';
+import { VersionReader } from '../../../src/plugins/models/models.ts';
 
 test('Rule models-are-whole: calls share a read only if they arrive before it is sent', async () => {
   // A real node answers too fast to let a call arrive while a read is under way.

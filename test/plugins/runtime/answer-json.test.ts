@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { answerJson } from '../../../src/plugins/runtime/answer-json.js';
-import { checkedRouteError } from '../../../src/plugins/runtime/route-error.js';
+import { answerJson } from '../../../src/plugins/runtime/answer-json.ts';
+import { checkedRouteError } from '../../../src/plugins/runtime/route-error.ts';
 
 test('a result is encoded as JSON.stringify does it', () => {
   const value = { a: null, b: {}, c: [undefined], d: undefined, e: new Date(0), f: 'null', g: { 0: 1 } };

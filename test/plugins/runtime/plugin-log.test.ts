@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LogMessage } from '../../../src/base/plugin-messages.js';
-import { MAX_BURST_LINES, MAX_LINES_PER_SECOND, pluginLog } from '../../../src/plugins/runtime/plugin-log.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
+import type { LogMessage } from '../../../src/base/plugin-messages.ts';
+import { MAX_BURST_LINES, MAX_LINES_PER_SECOND, pluginLog } from '../../../src/plugins/runtime/plugin-log.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
 
 class Log {
   readonly sent: LogMessage[] = [];

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { FromPlugin } from '../../../src/base/plugin-messages.js';
-import { CairnClient, DeadlineError } from '../../../src/client/index.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { MAX_KEPT_CLIENTS, type SharedClient } from '../../../src/plugins/runtime/caller-clients.js';
-import { MAX_SETUP_MS, PluginRuntime } from '../../../src/plugins/runtime/plugin-runtime.js';
-import type { Plugin, PluginSetup, RouteRequest } from '../../../src/plugins/runtime/types.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
+import type { FromPlugin } from '../../../src/base/plugin-messages.ts';
+import { CairnClient, DeadlineError } from '../../../src/client/index.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { MAX_KEPT_CLIENTS, type SharedClient } from '../../../src/plugins/runtime/caller-clients.ts';
+import { MAX_SETUP_MS, PluginRuntime } from '../../../src/plugins/runtime/plugin-runtime.ts';
+import type { Plugin, PluginSetup, RouteRequest } from '../../../src/plugins/runtime/types.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
 
 /** No test here makes a call with it, so it never connects. */
 class IdleClient extends CairnClient implements SharedClient {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PluginRouter } from '../../../src/plugins/runtime/router.js';
+import { PluginRouter } from '../../../src/plugins/runtime/router.ts';
 
 const handler = (): null => null;
 

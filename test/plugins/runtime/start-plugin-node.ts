@@ -4,11 +4,11 @@ import { request, type IncomingHttpHeaders } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { PluginJson, PluginsJson } from '../../../src/base/plugin-json.js';
-import { CairnClient } from '../../../src/client/index.js';
-import { until } from '../../integration/data-directory.js';
-import { keepAliveAgent } from '../../integration/http-call.js';
-import { startServer, type ServerProcess } from '../../integration/server-process.js';
+import type { PluginJson, PluginsJson } from '../../../src/base/plugin-json.ts';
+import { CairnClient } from '../../../src/client/index.ts';
+import { until } from '../../integration/data-directory.ts';
+import { keepAliveAgent } from '../../integration/http-call.ts';
+import { startServer, type ServerProcess } from '../../integration/server-process.ts';
 
 /** The members of a plugin in the configuration file. `source` is the text of a module, instead of `module`. */
 export interface TestPlugin {

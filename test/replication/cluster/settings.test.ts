@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { RowWriter } from '../../../src/replication/groups/rows.js';
-import { CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { isSettingInTail } from '../../../src/replication/cluster/settings.js';
-import type { Entry, EntryKind } from '../../../src/replication/raft/entry.js';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { RowWriter } from '../../../src/replication/groups/rows.ts';
+import { CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { isSettingInTail } from '../../../src/replication/cluster/settings.ts';
+import type { Entry, EntryKind } from '../../../src/replication/raft/entry.ts';
 
 const ACCESS = { name: 'access' };
 

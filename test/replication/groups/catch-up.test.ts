@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { CatchUp } from '../../../src/replication/groups/host/catch-up.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { CatchUp } from '../../../src/replication/groups/host/catch-up.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
 
 test('rule caught-up-means-applied: a slow round does not count, because the leader has moved on meanwhile', async () => {
   const group = { isPresent: true, isCurrent: true, isServing: false, raft: { leader: 1 } } as Group;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { SimNode } from '../../server/node/sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
 
 test('an entry keeps its place in the ring until it is applied, also when its record is durable before the turn is sealed', async () => {
   // The engine asks for slower writes, so every turn is sealed 5 ms late.

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { NO_DATA, type Entry } from '../../../src/replication/raft/entry.js';
-import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { RowWriter } from '../../../src/replication/groups/rows.js';
-import { leadingGroup } from './leading-group.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { NO_DATA, type Entry } from '../../../src/replication/raft/entry.ts';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { RowWriter } from '../../../src/replication/groups/rows.ts';
+import { leadingGroup } from './leading-group.ts';
 
 /**
  * Proposes writes to a group that this node leads. The value of each write is one byte: its number.

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { initialConfiguration } from '../../../src/replication/raft/configuration.js';
-import { NOTHING_LOST } from '../../../src/replication/raft/options.js';
-import { Raft } from '../../../src/replication/raft/raft.js';
-import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.js';
-import { Group } from '../../../src/replication/groups/group.js';
+import { initialConfiguration } from '../../../src/replication/raft/configuration.ts';
+import { NOTHING_LOST } from '../../../src/replication/raft/options.ts';
+import { Raft } from '../../../src/replication/raft/raft.ts';
+import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.ts';
+import { Group } from '../../../src/replication/groups/group.ts';
 
 /** A group whose only voter is this node. It leads, and has applied its first entry. */
 export function leadingGroup(partition = 0, replicaId = 1): Group {

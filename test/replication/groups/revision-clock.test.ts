@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
-import { MAX_REVISION, RevisionClock } from '../../../src/replication/groups/revision-clock.js';
+import { REVISION_EPOCH_MS, REVISIONS_PER_MS, revisionAtMs, revisionToMs } from '../../../src/base/times.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.ts';
+import { MAX_REVISION, RevisionClock } from '../../../src/replication/groups/revision-clock.ts';
 
 function clockAt(wall: { ms: number; runMs?: number }): Clock {
   return {

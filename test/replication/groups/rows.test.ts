@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { MANY_KEYS, RowReader, RowWriter } from '../../../src/replication/groups/rows.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { MANY_KEYS, RowReader, RowWriter } from '../../../src/replication/groups/rows.ts';
 
 const bytes = (maxLength: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: 1, maxLength });
 const row = fc.record(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('other nodes serve the reads of a replica that gets heartbeats, but none of the entries that it lacks', async (t) => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });

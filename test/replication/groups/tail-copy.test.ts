@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Group } from '../../../src/replication/groups/group.js';
-import { copyTail } from '../../../src/replication/groups/tail-copy.js';
-import { initialConfiguration } from '../../../src/replication/raft/configuration.js';
-import { World } from '../../storage/log/harness.js';
-import { GROUP, MemoryHost, newDisk } from '../raft/memory-host.js';
+import { Group } from '../../../src/replication/groups/group.ts';
+import { copyTail } from '../../../src/replication/groups/tail-copy.ts';
+import { initialConfiguration } from '../../../src/replication/raft/configuration.ts';
+import { World } from '../../storage/log/harness.ts';
+import { GROUP, MemoryHost, newDisk } from '../raft/memory-host.ts';
 
 /** Leads a group of three. Nobody answers what it sends, and it keeps nothing that is applied. */
 class LonelyLeader {

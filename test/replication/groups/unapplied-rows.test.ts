@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { Fifo } from '../../../src/base/fifo.js';
-import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
-import { systemKey } from '../../../src/database/commands/key.js';
-import { RowWriter } from '../../../src/replication/groups/rows.js';
-import { UnappliedRows } from '../../../src/replication/groups/unapplied-rows.js';
-import type { Entry } from '../../../src/replication/raft/entry.js';
-import { EXPIRIES, RETRIES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { Prng } from '../../../sim/prng.ts';
+import { Fifo } from '../../../src/base/fifo.ts';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.ts';
+import { systemKey } from '../../../src/database/commands/key.ts';
+import { RowWriter } from '../../../src/replication/groups/rows.ts';
+import { UnappliedRows } from '../../../src/replication/groups/unapplied-rows.ts';
+import type { Entry } from '../../../src/replication/raft/entry.ts';
+import { EXPIRIES, RETRIES, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 
 test('Rule evaluate-and-append-at-once: the index finds the newest row of a key while it grows and empties', () => {
   const prng = new Prng(1);

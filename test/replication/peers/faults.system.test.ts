@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { PeerAddress } from '../../../src/replication/peers/handshake.js';
-import { TraceHash } from '../../../sim/ports/trace-hash.js';
-import { append, heartbeat } from './messages.js';
-import { ECHO, PEER_PORT, SMALL_QUEUES, SimPeers, allUp, at, type TestNode } from './peer-world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { PeerAddress } from '../../../src/replication/peers/handshake.ts';
+import { TraceHash } from '../../../sim/ports/trace-hash.ts';
+import { append, heartbeat } from './messages.ts';
+import { ECHO, PEER_PORT, SMALL_QUEUES, SimPeers, allUp, at, type TestNode } from './peer-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 12);
 

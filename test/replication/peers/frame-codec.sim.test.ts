@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../src/base/errors.js';
-import { PEER_HEADER_BYTES, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.js';
-import { TAG, decodePeerFrame, encodePeerFields, peerWire } from '../../../src/encoding/codec/peer-protocol.js';
-import { packAppend } from '../../../src/replication/peers/append-packer.js';
-import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
-import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
-import { HeartbeatPacker, unzigzag } from '../../../src/replication/peers/heartbeat-packer.js';
-import { writeMessage, type SingleMessage } from '../../../src/replication/peers/message-writer.js';
-import type { Entry } from '../../../src/replication/raft/entry.js';
-import type { HeartbeatMessage, HeartbeatReply, Message } from '../../../src/replication/raft/message.js';
-import { anyMessage, append, heartbeat } from './messages.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { PEER_HEADER_BYTES, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.ts';
+import { TAG, decodePeerFrame, encodePeerFields, peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
+import { packAppend } from '../../../src/replication/peers/append-packer.ts';
+import { FrameBuilder } from '../../../src/replication/peers/frame-builder.ts';
+import { FrameReader } from '../../../src/replication/peers/frame-reader.ts';
+import { HeartbeatPacker, unzigzag } from '../../../src/replication/peers/heartbeat-packer.ts';
+import { writeMessage, type SingleMessage } from '../../../src/replication/peers/message-writer.ts';
+import type { Entry } from '../../../src/replication/raft/entry.ts';
+import type { HeartbeatMessage, HeartbeatReply, Message } from '../../../src/replication/raft/message.ts';
+import { anyMessage, append, heartbeat } from './messages.ts';
 
 type Fields = peerWireMessage;
 type peerWireMessage = NonNullable<Parameters<typeof encodePeerFields>[0]['messages']>[number];

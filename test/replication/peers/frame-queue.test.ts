@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { FrameParts, type FramePart } from '../../../src/replication/peers/frame-parts.js';
-import { FrameQueue } from '../../../src/replication/peers/frame-queue.js';
-import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
-import { PooledBuffer } from '../../../src/base/pooled-buffer.js';
-import { encodePeerFrame, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.js';
+import { Prng } from '../../../sim/prng.ts';
+import { FrameParts, type FramePart } from '../../../src/replication/peers/frame-parts.ts';
+import { FrameQueue } from '../../../src/replication/peers/frame-queue.ts';
+import { FrameReader } from '../../../src/replication/peers/frame-reader.ts';
+import { PooledBuffer } from '../../../src/base/pooled-buffer.ts';
+import { encodePeerFrame, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.ts';
 
 const PART_BYTES = 100;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { writeUint32 } from '../../../src/base/bytes.js';
-import { FrameBuilder } from '../../../src/replication/peers/frame-builder.js';
-import { packAppend } from '../../../src/replication/peers/append-packer.js';
-import { writeMessage } from '../../../src/replication/peers/message-writer.js';
-import type { Refusal } from '../../../src/replication/peers/refusal.js';
-import { PeerFrameSplitter, encodePeerFrame } from '../../../src/encoding/codec/peer-frame.js';
+import { Prng } from '../../../sim/prng.ts';
+import { writeUint32 } from '../../../src/base/bytes.ts';
+import { FrameBuilder } from '../../../src/replication/peers/frame-builder.ts';
+import { packAppend } from '../../../src/replication/peers/append-packer.ts';
+import { writeMessage } from '../../../src/replication/peers/message-writer.ts';
+import type { Refusal } from '../../../src/replication/peers/refusal.ts';
+import { PeerFrameSplitter, encodePeerFrame } from '../../../src/encoding/codec/peer-frame.ts';
 import {
   PEER_MAGIC,
   decodePeerFrame,
@@ -14,11 +14,11 @@ import {
   type HelloFields,
   type PeerFrame,
   PEER_MAJOR,
-} from '../../../src/encoding/codec/peer-protocol.js';
-import type { Connection } from '../../../src/ports/network.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import { append } from './messages.js';
-import { ECHO, PEER_PORT, SimPeers, allUp, at, type TestNode } from './peer-world.js';
+} from '../../../src/encoding/codec/peer-protocol.ts';
+import type { Connection } from '../../../src/ports/network.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import { append } from './messages.ts';
+import { ECHO, PEER_PORT, SimPeers, allUp, at, type TestNode } from './peer-world.ts';
 
 /** The other end of a connection, by hand. */
 class RawPeer {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Jitter } from '../../../src/replication/peers/jitter.js';
+import { Jitter } from '../../../src/replication/peers/jitter.ts';
 
 function jitterOf(roundTripsMs: readonly number[], hasBacklog = false): Jitter {
   const jitter = new Jitter();

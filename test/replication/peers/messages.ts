@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
-import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.js';
-import { Configuration, type Member } from '../../../src/replication/raft/configuration.js';
-import type { Entry } from '../../../src/replication/raft/entry.js';
-import type { AppendMessage, HeartbeatMessage, Message } from '../../../src/replication/raft/message.js';
+import { MAX_PEER_REVISION } from '../../../src/encoding/codec/peer-protocol.ts';
+import { Configuration, type Member } from '../../../src/replication/raft/configuration.ts';
+import type { Entry } from '../../../src/replication/raft/entry.ts';
+import type { AppendMessage, HeartbeatMessage, Message } from '../../../src/replication/raft/message.ts';
 
 /** Objects as literals make them, which `deepEqual` compares with. */
 function record<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {

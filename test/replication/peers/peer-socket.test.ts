@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { DEFAULT_PEER_LIMITS } from '../../../src/replication/peers/limits.js';
-import { PeerSocket } from '../../../src/replication/peers/peer-socket.js';
-import type { Connection } from '../../../src/ports/network.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { Prng } from '../../../sim/prng.ts';
+import { DEFAULT_PEER_LIMITS } from '../../../src/replication/peers/limits.ts';
+import { PeerSocket } from '../../../src/replication/peers/peer-socket.ts';
+import type { Connection } from '../../../src/ports/network.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 const SWEEPS = DEFAULT_PEER_LIMITS.silentMs / DEFAULT_PEER_LIMITS.sweepMs;
 const FRAME = new Uint8Array(100);

@@ -1,24 +1,24 @@
-import { Prng } from '../../../sim/prng.js';
-import type { Logger } from '../../../src/base/logger.js';
-import type { PeerAddress } from '../../../src/replication/peers/handshake.js';
-import type { PeerLimits } from '../../../src/replication/peers/limits.js';
-import { BYTES, type Rpc } from '../../../src/replication/peers/rpc.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { Logger } from '../../../src/base/logger.ts';
+import type { PeerAddress } from '../../../src/replication/peers/handshake.ts';
+import type { PeerLimits } from '../../../src/replication/peers/limits.ts';
+import { BYTES, type Rpc } from '../../../src/replication/peers/rpc.ts';
 import {
   PeerTransport,
   type PeerListeners,
   type PeerTransportOptions,
-} from '../../../src/replication/peers/transport.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import type { Clock, Timer } from '../../../src/ports/clock.js';
-import type { DataDirectory } from '../../../src/replication/raft/configuration.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import { untilReal } from '../../ports/port-world.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { SimNetwork, type SimNetworkOptions } from '../../../sim/ports/sim-network.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
+} from '../../../src/replication/peers/transport.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import type { Clock, Timer } from '../../../src/ports/clock.ts';
+import type { DataDirectory } from '../../../src/replication/raft/configuration.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import { untilReal } from '../../ports/port-world.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { SimNetwork, type SimNetworkOptions } from '../../../sim/ports/sim-network.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
 
 export const PEER_PORT = 9091;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeError } from '../../../src/encoding/codec/client-protocol.js';
-import { peerWire } from '../../../src/encoding/codec/peer-protocol.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { PendingRequests } from '../../../src/replication/peers/pending-requests.js';
-import { newCounters } from '../../../src/replication/peers/stats.js';
+import { encodeError } from '../../../src/encoding/codec/client-protocol.ts';
+import { peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { PendingRequests } from '../../../src/replication/peers/pending-requests.ts';
+import { newCounters } from '../../../src/replication/peers/stats.ts';
 
 function failedWith(body: Uint8Array): Promise<Uint8Array> {
   const requests = new PendingRequests('b', newCounters());

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { HIGHEST_VERSION } from '../../../src/base/versions.js';
-import { PEER_MAJOR, peerWire } from '../../../src/encoding/codec/peer-protocol.js';
+import { HIGHEST_VERSION } from '../../../src/base/versions.ts';
+import { PEER_MAJOR, peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
 
 function read(file: string): string {
   return readFileSync(new URL(`../../../../${file}`, import.meta.url), 'utf8');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MAX_ROUND_TRIP_MS, RoundTripSamples } from '../../../src/replication/peers/round-trips.js';
+import { MAX_ROUND_TRIP_MS, RoundTripSamples } from '../../../src/replication/peers/round-trips.ts';
 
 function after(...samples: number[]): [medianMs: number | null, travelMs: number] {
   const trips = new RoundTripSamples(10);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { jsonCodec } from '../../../src/replication/peers/rpc.js';
+import { jsonCodec } from '../../../src/replication/peers/rpc.ts';
 
 const codec = jsonCodec<{ readonly epoch: number }>('a request', ({ epoch }) => Number.isSafeInteger(epoch));
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BulkStream } from '../../../src/replication/peers/bulk-receiver.js';
-import { append, heartbeat } from './messages.js';
-import { ECHO, RealPeers, SimPeers, allUp, at, type PeerWorld, type TestNode } from './peer-world.js';
+import type { BulkStream } from '../../../src/replication/peers/bulk-receiver.ts';
+import { append, heartbeat } from './messages.ts';
+import { ECHO, RealPeers, SimPeers, allUp, at, type PeerWorld, type TestNode } from './peer-world.ts';
 
 // What holds on a simulated network and on real sockets alike.
 

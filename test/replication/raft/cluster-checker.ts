@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { Entry, MemberId } from '../../../src/replication/raft/entry.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import type { Configuration } from '../../../src/replication/raft/configuration.js';
-import type { ReadState, Ready } from '../../../src/replication/raft/ready.js';
-import { diskHolds, mix, type MachineState, type MemoryDisk, type MemoryHost } from './memory-host.js';
+import type { Entry, MemberId } from '../../../src/replication/raft/entry.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import type { Configuration } from '../../../src/replication/raft/configuration.ts';
+import type { ReadState, Ready } from '../../../src/replication/raft/ready.ts';
+import { diskHolds, mix, type MachineState, type MemoryDisk, type MemoryHost } from './memory-host.ts';
 
 /** Checks the promises of Raft on a cluster, with a view of all replicas and disks at once. */
 export class ClusterChecker {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { decodeConfiguration, encodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../../src/replication/raft/configuration-codec.ts';
 import {
   changedConfiguration,
   initialConfiguration,
   leftConfiguration,
   type ConfigChange,
   type Configuration,
-} from '../../../src/replication/raft/configuration.js';
+} from '../../../src/replication/raft/configuration.ts';
 
 const anyIds = fc.uniqueArray(fc.integer({ min: 1, max: 12 }), { maxLength: 3 });
 const anyChange: fc.Arbitrary<ConfigChange> = fc.record({

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import { encodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
-import { NO_CONFIGURATION, type Configuration } from '../../../src/replication/raft/configuration.js';
-import type { Entry, MemberId } from '../../../src/replication/raft/entry.js';
-import type { ConfigurationAt } from '../../../src/replication/raft/membership.js';
-import type { Message, SnapshotMeta } from '../../../src/replication/raft/message.js';
+import { encodeConfiguration } from '../../../src/replication/raft/configuration-codec.ts';
+import { NO_CONFIGURATION, type Configuration } from '../../../src/replication/raft/configuration.ts';
+import type { Entry, MemberId } from '../../../src/replication/raft/entry.ts';
+import type { ConfigurationAt } from '../../../src/replication/raft/membership.ts';
+import type { Message, SnapshotMeta } from '../../../src/replication/raft/message.ts';
 import {
   DEFAULT_RAFT_OPTIONS,
   type HardState,
   type RaftEnvironment,
   type RaftOptions,
-} from '../../../src/replication/raft/options.js';
-import { Raft } from '../../../src/replication/raft/raft.js';
-import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.js';
-import type { TermRun } from '../../../src/replication/raft/raft-log.js';
-import type { LoadRequest, PersistRequest, ReadState, Ready } from '../../../src/replication/raft/ready.js';
+} from '../../../src/replication/raft/options.ts';
+import { Raft } from '../../../src/replication/raft/raft.ts';
+import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.ts';
+import type { TermRun } from '../../../src/replication/raft/raft-log.ts';
+import type { LoadRequest, PersistRequest, ReadState, Ready } from '../../../src/replication/raft/ready.ts';
 
 export const GROUP = 7;
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, test } from 'node:test';
-import { MUTATIONS, bugPlanted, plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { RandomCluster } from './random-cluster.js';
-import { runScript } from './script-runner.js';
+import { MUTATIONS, bugPlanted, plantMutations, type Mutation } from '../../../src/base/mutations.ts';
+import { RandomCluster } from './random-cluster.ts';
+import { runScript } from './script-runner.ts';
 
 /** A few seeds first, then the scripts, then as many seeds as it takes. */
 const FEW_SEEDS = 12;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { entryBytes, type Entry, type EntryKind } from '../../../src/replication/raft/entry.js';
-import { PackedEntries } from '../../../src/replication/raft/packed-entries.js';
+import { entryBytes, type Entry, type EntryKind } from '../../../src/replication/raft/entry.ts';
+import { PackedEntries } from '../../../src/replication/raft/packed-entries.ts';
 
 const SLABS = [0, 1, 2].map((slab) => Uint8Array.from({ length: 8 }, (_, i) => 10 * slab + i));
 const PUSH = fc.record({

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Configuration, type Member } from '../../../src/replication/raft/configuration.js';
-import { isQuorum, quorumValue, voteResult } from '../../../src/replication/raft/quorum.js';
+import { Configuration, type Member } from '../../../src/replication/raft/configuration.ts';
+import { isQuorum, quorumValue, voteResult } from '../../../src/replication/raft/quorum.ts';
 
 const anyMember = fc.record({
   incoming: fc.constantFrom<Member['incoming']>('voter', 'learner', 'none'),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { entryBytes, type Entry } from '../../../src/replication/raft/entry.js';
-import { RaftLog } from '../../../src/replication/raft/raft-log.js';
+import { entryBytes, type Entry } from '../../../src/replication/raft/entry.ts';
+import { RaftLog } from '../../../src/replication/raft/raft-log.ts';
 
 type Step =
   | { readonly do: 'append'; readonly newTerm: boolean; readonly bytes: number }

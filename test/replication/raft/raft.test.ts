@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { initialConfiguration, type DataDirectory } from '../../../src/replication/raft/configuration.js';
-import { ENTRY_OVERHEAD_BYTES, MEMBERS_PER_TERM } from '../../../src/replication/raft/entry.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import { DEFAULT_RAFT_OPTIONS } from '../../../src/replication/raft/options.js';
-import type { MemberProgress } from '../../../src/replication/raft/raft.js';
-import { GROUP, MemoryHost, newDisk, type MemoryHostOptions } from './memory-host.js';
+import { initialConfiguration, type DataDirectory } from '../../../src/replication/raft/configuration.ts';
+import { ENTRY_OVERHEAD_BYTES, MEMBERS_PER_TERM } from '../../../src/replication/raft/entry.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import { DEFAULT_RAFT_OPTIONS } from '../../../src/replication/raft/options.ts';
+import type { MemberProgress } from '../../../src/replication/raft/raft.ts';
+import { GROUP, MemoryHost, newDisk, type MemoryHostOptions } from './memory-host.ts';
 
 let turn = 1;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RandomCluster, type Counters } from './random-cluster.js';
+import { RandomCluster, type Counters } from './random-cluster.ts';
 
 const SEEDS = Number(process.env.CAIRN_TEST_SEEDS ?? 600);
 const FIRST = Number(process.env.CAIRN_TEST_FIRST_SEED ?? 1);

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../sim/prng.js';
-import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
+import { Prng } from '../../../sim/prng.ts';
+import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.ts';
 import {
   changedConfiguration,
   initialConfiguration,
   type ConfigChange,
-} from '../../../src/replication/raft/configuration.js';
-import { MEMBERS_PER_TERM, type Entry, type MemberId } from '../../../src/replication/raft/entry.js';
-import type { ConfigurationAt } from '../../../src/replication/raft/membership.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import type { HardState } from '../../../src/replication/raft/options.js';
-import type { Ready } from '../../../src/replication/raft/ready.js';
-import { ClusterChecker } from './cluster-checker.js';
-import { MemoryHost, newDisk, type HostEvents, type MachineState, type MemoryHostOptions } from './memory-host.js';
+} from '../../../src/replication/raft/configuration.ts';
+import { MEMBERS_PER_TERM, type Entry, type MemberId } from '../../../src/replication/raft/entry.ts';
+import type { ConfigurationAt } from '../../../src/replication/raft/membership.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import type { HardState } from '../../../src/replication/raft/options.ts';
+import type { Ready } from '../../../src/replication/raft/ready.ts';
+import { ClusterChecker } from './cluster-checker.ts';
+import { MemoryHost, newDisk, type HostEvents, type MachineState, type MemoryHostOptions } from './memory-host.ts';
 
 interface InFlight {
   readonly message: Message;

@@ -2,11 +2,11 @@ import {
   initialConfiguration,
   type ConfigChange,
   type Configuration,
-} from '../../../src/replication/raft/configuration.js';
-import { NO_DATA, type Entry, type MemberId } from '../../../src/replication/raft/entry.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import type { RaftOptions } from '../../../src/replication/raft/options.js';
-import { GROUP, MemoryHost, newDisk, type MachineState } from './memory-host.js';
+} from '../../../src/replication/raft/configuration.ts';
+import { NO_DATA, type Entry, type MemberId } from '../../../src/replication/raft/entry.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import type { RaftOptions } from '../../../src/replication/raft/options.ts';
+import { GROUP, MemoryHost, newDisk, type MachineState } from './memory-host.ts';
 
 /**
  * Runs an interaction script. Lines that begin with `> ` are commands, the indented lines behind

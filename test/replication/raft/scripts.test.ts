@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
-import { runScript } from './script-runner.js';
+import { runScript } from './script-runner.ts';
 
 /**
  * CAIRN_REWRITE=1 writes the real output into the scripts. Read the difference before you commit

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.js';
+import { UncommittedBytes } from '../../../src/replication/raft/uncommitted-bytes.ts';
 
 /** Groups whose entries never commit append until they are refused. */
 function fill(uncommitted: UncommittedBytes, groups: number): number[] {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AuditedFields } from '../../../src/server/observability/audit-log.js';
-import { peopledAccess } from '../../database/access/memory-access.js';
-import { send, startApi } from './http/every-route.js';
-import { startFixture } from './http/http-fixture.js';
-import { bytes, RawClient, startServer } from './binary/harness.js';
+import type { AuditedFields } from '../../../src/server/observability/audit-log.ts';
+import { peopledAccess } from '../../database/access/memory-access.ts';
+import { send, startApi } from './http/every-route.ts';
+import { startFixture } from './http/http-fixture.ts';
+import { bytes, RawClient, startServer } from './binary/harness.ts';
 
 /** Keeps what the audit log would get, without times. */
 function recorder(): { lines: object[]; record: (fields: AuditedFields) => boolean } {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { MemoryBudget } from '../../../src/ports/memory-budget.js';
-import { MAX_QUEUED_BYTES } from '../../../src/ports/queue-pool.js';
-import { BodyShare } from '../../../src/server/api/body-share.js';
-import { ManualClock } from './binary/harness.js';
+import { MemoryBudget } from '../../../src/ports/memory-budget.ts';
+import { MAX_QUEUED_BYTES } from '../../../src/ports/queue-pool.ts';
+import { BodyShare } from '../../../src/server/api/body-share.ts';
+import { ManualClock } from './binary/harness.ts';
 
 const MIB = 1 << 20;
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { parseJsonString } from '../../../src/base/chosen-names.js';
-import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.js';
-import { problemOf } from '../../../src/database/commands/command-table.js';
-import { merged } from '../../encoding/json/text.js';
-import { deletionOf } from '../../../sim/writing.js';
-import { decodedCommand } from './binary/decoded-command.js';
-import { startFixture } from './http/http-fixture.js';
+import { parseJsonString } from '../../../src/base/chosen-names.ts';
+import { encodeRequestFrame } from '../../../src/encoding/codec/client-protocol.ts';
+import { problemOf } from '../../../src/database/commands/command-table.ts';
+import { merged } from '../../encoding/json/text.ts';
+import { deletionOf } from '../../../sim/writing.ts';
+import { decodedCommand } from './binary/decoded-command.ts';
+import { startFixture } from './http/http-fixture.ts';
 
 // V8 may hash a string of digits to its number (src/base/chosen-names.ts). No test measures time,
 // so these look at what is hashed.

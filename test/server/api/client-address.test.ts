@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { addressOfPeer, ipAddressText, networkOf } from '../../../src/server/api/client-address.js';
+import { addressOfPeer, ipAddressText, networkOf } from '../../../src/server/api/client-address.ts';
 
 function bytes(...groups: readonly number[]): ArrayBuffer {
   return new Uint8Array(groups.flatMap((group) => [group >> 8, group & 0xff])).buffer;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CutOff } from '../../../src/server/api/cut-off.js';
-import { FailureCloser, spreadRetry } from '../../../src/server/api/http/failover.js';
+import { CutOff } from '../../../src/server/api/cut-off.ts';
+import { FailureCloser, spreadRetry } from '../../../src/server/api/http/failover.ts';
 
 function roundSeconds(isCutOff: (second: number) => boolean): number[] {
   const cutOff = new CutOff();

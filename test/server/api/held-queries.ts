@@ -1,7 +1,7 @@
-import type { CairnError } from '../../../src/base/errors.js';
-import type { Caller } from '../../../src/database/reads/scan.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { until } from '../../integration/data-directory.js';
+import type { CairnError } from '../../../src/base/errors.ts';
+import type { Caller } from '../../../src/database/reads/scan.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { until } from '../../integration/data-directory.ts';
 
 interface HeldQuery {
   readonly prefix: string;

@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../../../src/base/logger.js';
+import type { LogFields, Logger } from '../../../src/base/logger.ts';
 
 export interface LogLine extends LogFields {
   readonly level: keyof Logger;

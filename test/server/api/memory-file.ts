@@ -1,4 +1,4 @@
-import type { AppendFile } from '../../../src/ports/append-file.js';
+import type { AppendFile } from '../../../src/ports/append-file.ts';
 
 /** Files that grow in memory. `reopen` begins a new one. */
 export class MemoryFile implements AppendFile {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError, SlowClientError, type ErrorCode } from '../../../src/base/errors.js';
-import type { RequestFields } from '../../../src/encoding/codec/client-protocol.js';
-import type { Metrics } from '../../../src/server/observability/metrics.js';
-import type { MemoryService } from '../../database/service/memory-service.js';
-import { bytes, ManualClock, RawClient, startServer } from './binary/harness.js';
-import { startFixture } from './http/http-fixture.js';
+import { CairnError, SlowClientError, type ErrorCode } from '../../../src/base/errors.ts';
+import type { RequestFields } from '../../../src/encoding/codec/client-protocol.ts';
+import type { Metrics } from '../../../src/server/observability/metrics.ts';
+import type { MemoryService } from '../../database/service/memory-service.ts';
+import { bytes, ManualClock, RawClient, startServer } from './binary/harness.ts';
+import { startFixture } from './http/http-fixture.ts';
 
 /** Makes the service fail a part of the next request. */
 type Fault = (service: MemoryService, error: CairnError) => void;

@@ -1,15 +1,15 @@
 // One table of paths runs against every call that takes a path. Each path selects the same, or gets the same refusal.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { missingIndexes } from '../../../src/cli/commands/backup/restore-settings.js';
-import { CairnClient, type Filter } from '../../../src/client/index.js';
-import { FeatureReader } from '../../../src/plugins/models/predict/features.js';
-import { mappedInputs } from '../../../src/plugins/models/push.js';
-import { Definition } from '../../../src/plugins/runtime/triggers/definition.js';
-import { runCli } from '../../cli/run-cli.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
-import { startReceiver } from './webhook-receiver.js';
+import { missingIndexes } from '../../../src/cli/commands/backup/restore-settings.ts';
+import { CairnClient, type Filter } from '../../../src/client/index.ts';
+import { FeatureReader } from '../../../src/plugins/models/predict/features.ts';
+import { mappedInputs } from '../../../src/plugins/models/push.ts';
+import { Definition } from '../../../src/plugins/runtime/triggers/definition.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
+import { startReceiver } from './webhook-receiver.ts';
 
 /** A path, a value that has `n` at this path, and its projection if that is not the value without `other`. */
 type Valid = readonly [path: string, value: (n: number) => object, projected?: (n: number) => object];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { errorFromWire } from '../../../src/encoding/codec/client-protocol.js';
-import { problemOf, startFixture } from './http/http-fixture.js';
+import { errorFromWire } from '../../../src/encoding/codec/client-protocol.ts';
+import { problemOf, startFixture } from './http/http-fixture.ts';
 
 test('an error code of a later version, sent by another node, is answered as internal', async (t) => {
   const { service, fetch } = await startFixture(t);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FilteredWatchEvent } from '../../../src/client/index.js';
-import { runCli } from '../../cli/run-cli.js';
-import { proxy } from '../../client/proxy.js';
-import { WatchedNode } from '../node/watched-node.js';
-import { EventReader } from './http/event-reader.js';
+import type { FilteredWatchEvent } from '../../../src/client/index.ts';
+import { runCli } from '../../cli/run-cli.ts';
+import { proxy } from '../../client/proxy.ts';
+import { WatchedNode } from '../node/watched-node.ts';
+import { EventReader } from './http/event-reader.ts';
 
 const node = await WatchedNode.shared();
 const { httpPort, clientPort } = node.running;

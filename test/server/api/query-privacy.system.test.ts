@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnClient } from '../../../src/client/index.js';
-import { afterwards, until } from '../../integration/data-directory.js';
-import { GuardedNode } from '../node/guarded-node.js';
+import { CairnClient } from '../../../src/client/index.ts';
+import { afterwards, until } from '../../integration/data-directory.ts';
+import { GuardedNode } from '../node/guarded-node.ts';
 
 type Call = readonly [method: string, path: string, body?: object];
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { nextTurn } from '../../../src/ports/slice.js';
-import { MAX_QUEUED_BYTES } from '../../../src/ports/queue-pool.js';
-import { RequestGate } from '../../../src/server/api/request-gate.js';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { nextTurn } from '../../../src/ports/slice.ts';
+import { MAX_QUEUED_BYTES } from '../../../src/ports/queue-pool.ts';
+import { RequestGate } from '../../../src/server/api/request-gate.ts';
 
 const clock = new NodeClock();
 

@@ -1,8 +1,8 @@
 // The calls that test one value order times as instants, as queries do.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CairnClient, Filter } from '../../../src/client/index.js';
-import { WatchedNode } from '../node/watched-node.js';
+import type { CairnClient, Filter } from '../../../src/client/index.ts';
+import { WatchedNode } from '../node/watched-node.ts';
 
 /** A stored time, and its order relative to each of `BOUNDS`. */
 const TIMES = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HttpRequest } from '../../../src/ports/http.js';
-import { TrustedProxies } from '../../../src/server/api/trusted-proxies.js';
+import type { HttpRequest } from '../../../src/ports/http.ts';
+import { TrustedProxies } from '../../../src/server/api/trusted-proxies.ts';
 
 function clientOf(trusted: string[], peer: string, ...lines: string[]): string {
   const forEach: HttpRequest['forEach'] = (take) => lines.forEach((line) => take('x-forwarded-for', line));

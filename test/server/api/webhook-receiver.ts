@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { until } from '../../integration/data-directory.js';
+import { until } from '../../integration/data-directory.ts';
 
 export interface Delivery {
   readonly url: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bufferPool, POISON } from '../../../src/base/pooled-buffer.js';
-import { WriterPool } from '../../../src/server/api/writer-pool.js';
+import { bufferPool, POISON } from '../../../src/base/pooled-buffer.ts';
+import { WriterPool } from '../../../src/server/api/writer-pool.ts';
 
 test('a writer is poisoned when it is given back, even if its buffer is too large to keep', async (t) => {
   const { poisonsBuffers } = bufferPool;

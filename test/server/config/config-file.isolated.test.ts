@@ -3,9 +3,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { Config } from '../../../src/server/config/options.js';
-import { loadConfig } from '../../../src/server/config/load.js';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
+import type { Config } from '../../../src/server/config/options.ts';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import { afterwards, temporaryDirectory } from '../../integration/data-directory.ts';
 
 /** Relative paths are the subject, so each test runs in a directory of its own. */
 function enter(t: TestContext): void {

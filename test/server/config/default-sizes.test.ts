@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { tellSizes } from '../../../src/cli/commands/admin/serve/announce.js';
-import { loadConfig } from '../../../src/server/config/load.js';
-import { defaultSizes, neededBytes } from '../../../src/server/config/default-sizes.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { tellSizes } from '../../../src/cli/commands/admin/serve/announce.ts';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import { defaultSizes, neededBytes } from '../../../src/server/config/default-sizes.ts';
 
 const MIB = 1 << 20;
 

@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { OPTIONS, type OptionName } from '../../../src/server/config/options.js';
-import { configWarnings, loadConfig } from '../../../src/server/config/load.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { OPTIONS, type OptionName } from '../../../src/server/config/options.ts';
+import { configWarnings, loadConfig } from '../../../src/server/config/load.ts';
 
 function refusal(flags: Record<string, string>, environment: Record<string, string> = {}): string {
   try {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { IDENTITY_FILE } from '../../../src/replication/cluster/members/node-identity.js';
-import { loadConfig } from '../../../src/server/config/load.js';
-import type { Config } from '../../../src/server/config/options.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { IDENTITY_FILE } from '../../../src/replication/cluster/members/node-identity.ts';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import type { Config } from '../../../src/server/config/options.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 const FROM = { 'mirror-from': 'eu1:9090', 'data-dir': '/nowhere/cairn' };
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OPTIONS } from '../../../src/server/config/options.js';
+import { OPTIONS } from '../../../src/server/config/options.ts';
 import {
   environmentName,
   isNearMiss,
   nearestOption,
   readEnvironment,
-} from '../../../src/server/config/option-names.js';
+} from '../../../src/server/config/option-names.ts';
 
 const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);
 

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { loadConfig } from '../../../src/server/config/load.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { loadConfig } from '../../../src/server/config/load.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 const DEFAULTS = { module: '', options: {}, tokenFile: '', memoryMb: 256 };
 const FILE = `plugins:

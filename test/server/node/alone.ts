@@ -1,11 +1,11 @@
 import { gzipSync } from 'node:zlib';
-import { createNodeJobs } from '../../../sim/node-jobs.js';
-import type { NodeJobs } from '../../../src/server/node/node-jobs.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { SimLogWriter } from '../../../sim/ports/sim-log-writer.js';
-import { SimNetwork } from '../../../sim/ports/sim-network.js';
-import type { SimMachine } from '../../../sim/sim-machine.js';
+import { createNodeJobs } from '../../../sim/node-jobs.ts';
+import type { NodeJobs } from '../../../src/server/node/node-jobs.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { SimLogWriter } from '../../../sim/ports/sim-log-writer.ts';
+import { SimNetwork } from '../../../sim/ports/sim-network.ts';
+import type { SimMachine } from '../../../sim/sim-machine.ts';
 
 /** Options of a node that is alone on a simulated network. */
 export function aloneOn(machine: SimMachine): NodeOptions {

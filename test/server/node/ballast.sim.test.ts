@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { deletionOf } from '../../../sim/writing.js';
-import { SimNode } from './sim-node.js';
-import { KIB, leaveFree, start, valueOf, write } from './filling.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { deletionOf } from '../../../sim/writing.ts';
+import { SimNode } from './sim-node.ts';
+import { KIB, leaveFree, start, valueOf, write } from './filling.ts';
 
 const WITH_BALLAST = { historyWindowMs: 1000, memtableSizeBytes: 128 * KIB };
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { isMutation, type SimDisk } from '../../../sim/ports/sim-disk.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { directoryKeys, testKey } from '../../encoding/codec/test-keys.js';
-import { KIB, leaveFree, start, valueOf, write } from './filling.js';
-import type { SimNode } from './sim-node.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { isMutation, type SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { directoryKeys, testKey } from '../../encoding/codec/test-keys.ts';
+import { KIB, leaveFree, start, valueOf, write } from './filling.ts';
+import type { SimNode } from './sim-node.ts';
 
 /** As a key, this sorts last, so the manifest records it as the end of a table. */
 const SECRET = 'zz-secret-of-a-person';

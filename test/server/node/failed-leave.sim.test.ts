@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { at, NodeWorld } from './node-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { at, NodeWorld } from './node-world.ts';
 
 type Response = 'fails' | 'draining' | 'drained';
 

@@ -1,10 +1,10 @@
 // What the tests of a full disk share.
 
 import assert from 'node:assert/strict';
-import { Prng } from '../../../sim/prng.js';
-import type { SimMachine } from '../../../sim/sim-machine.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { SimNode } from './sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { SimMachine } from '../../../sim/sim-machine.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { SimNode } from './sim-node.ts';
 
 export const KIB = 1024;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { isMutation, type SimDisk } from '../../../sim/ports/sim-disk.js';
-import { nodeOf } from '../../../src/replication/cluster/members/cluster-map.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { at, NodeWorld } from './node-world.js';
+import { isMutation, type SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { nodeOf } from '../../../src/replication/cluster/members/cluster-map.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { at, NodeWorld } from './node-world.ts';
 
 const FOUNDERS = ['n1', 'n2', 'n3'].map(at);
 

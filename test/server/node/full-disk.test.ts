@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { problemsOf, type NodeProblem } from '../../../src/client/management/node-problems.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { KIB, leaveFree, start, valueOf, write } from './filling.js';
-import type { SimNode } from './sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { problemsOf, type NodeProblem } from '../../../src/client/management/node-problems.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { KIB, leaveFree, start, valueOf, write } from './filling.ts';
+import type { SimNode } from './sim-node.ts';
 
 function logFiles({ disk }: SimMachine): string[] {
   return disk.paths().flatMap((path) => /\/log\/.*\.(\w+)$/.exec(path)?.[1] ?? []);

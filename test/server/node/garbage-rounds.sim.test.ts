@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { History } from '../../../src/storage/engine/tree/history.js';
-import { Prng } from '../../../sim/prng.js';
-import { GarbageRounds } from '../../../src/server/node/garbage-rounds.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { SimNode } from './sim-node.js';
+import type { History } from '../../../src/storage/engine/tree/history.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { GarbageRounds } from '../../../src/server/node/garbage-rounds.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { SimNode } from './sim-node.ts';
 
 const INTERVAL_MS = 1000;
 /** Longer than the lead of the clock's bound. */

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { fetchNode } from '../../../src/cli/connect/fetch-node.js';
-import type { RunningNode } from '../../../src/main.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
+import { fetchNode } from '../../../src/cli/connect/fetch-node.ts';
+import type { RunningNode } from '../../../src/main.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
 
 const ADMIN = { user: 'root', password: 'correct horse' };
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionAtMs } from '../../../src/base/times.js';
-import { HistoryGoneError } from '../../../src/client/index.js';
-import { runCli, type Ran } from '../../cli/run-cli.js';
-import { WatchedNode } from './watched-node.js';
+import { revisionAtMs } from '../../../src/base/times.ts';
+import { HistoryGoneError } from '../../../src/client/index.ts';
+import { runCli, type Ran } from '../../cli/run-cli.ts';
+import { WatchedNode } from './watched-node.ts';
 
 const earlier = new Date(Date.now() - 60_000);
 const lost = revisionAtMs(earlier.getTime());

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LogFields, Logger } from '../../../src/base/logger.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { Prng } from '../../../sim/prng.js';
-import { monitorLeaders, type Monitor } from '../../../src/server/node/monitors.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import type { LogFields, Logger } from '../../../src/base/logger.ts';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { monitorLeaders, type Monitor } from '../../../src/server/node/monitors.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 const PARTITIONS = 64;
 

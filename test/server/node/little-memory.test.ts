@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
-import { MemoryTarget } from '../../../sim/ports/memory-target.js';
-import { SimExecutor } from '../../../sim/ports/sim-executor.js';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import type { IndexMorselInput } from '../../../src/database/indexes/index-job.js';
-import { sleep } from '../../../src/ports/backoff.js';
-import { defaultSizes } from '../../../src/server/config/default-sizes.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { largeBlocks } from '../../../src/storage/engine/jobs/sync-block-source.js';
-import { SimNode } from './sim-node.js';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget } from '../../../sim/ports/memory-target.ts';
+import { SimExecutor } from '../../../sim/ports/sim-executor.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import type { IndexMorselInput } from '../../../src/database/indexes/index-job.ts';
+import { sleep } from '../../../src/ports/backoff.ts';
+import { defaultSizes } from '../../../src/server/config/default-sizes.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { largeBlocks } from '../../../src/storage/engine/jobs/sync-block-source.ts';
+import { SimNode } from './sim-node.ts';
 
 const MIB = 1 << 20;
 const LARGE_VALUES = {

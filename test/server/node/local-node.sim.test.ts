@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimExecutor } from '../../../sim/ports/sim-executor.js';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { SimNode } from './sim-node.js';
+import { SimExecutor } from '../../../sim/ports/sim-executor.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { SimNode } from './sim-node.ts';
 
 test('a start that fails leaves nothing behind that writes to the directory', async () => {
   const machine = SimMachine.first(new Prng(1));

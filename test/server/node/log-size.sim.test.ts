@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.js';
-import { SimNode } from './sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.ts';
+import { SimNode } from './sim-node.ts';
 
 test('lonely small writes, whose records fill the log faster than the memtable, flush it and give segments back', async () => {
   const node = await SimNode.start(SimMachine.first(new Prng(1)), { memtableSizeBytes: 64 * 1024 });

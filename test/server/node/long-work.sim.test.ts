@@ -3,15 +3,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { sleep } from '../../../src/ports/backoff.js';
-import type { Node } from '../../../src/server/node/node.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { directoryKeys, testKey } from '../../encoding/codec/test-keys.js';
-import { aloneOn } from './alone.js';
-import { KIB, write } from './filling.js';
-import { SimNode } from './sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { sleep } from '../../../src/ports/backoff.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { directoryKeys, testKey } from '../../encoding/codec/test-keys.ts';
+import { aloneOn } from './alone.ts';
+import { KIB, write } from './filling.ts';
+import { SimNode } from './sim-node.ts';
 
 const SLICE_MS = 300;
 const LIMIT_MS = 180_000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { put } from '../../../sim/writing.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { at, NodeWorld } from './node-world.js';
+import { put } from '../../../sim/writing.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { at, NodeWorld } from './node-world.ts';
 
 const STEPS = /has lost its disk.*`cairn node remove n1`.*--join n[23]:9091/;
 

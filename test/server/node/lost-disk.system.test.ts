@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { describe, test, type TestContext } from 'node:test';
-import { HIGHEST_VERSION } from '../../../src/base/versions.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeNetwork } from '../../../src/platform/network/node-network.js';
-import { helloFields } from '../../../src/replication/peers/handshake.js';
-import { DEFAULT_PEER_LIMITS } from '../../../src/replication/peers/limits.js';
-import { PeerSocket } from '../../../src/replication/peers/peer-socket.js';
-import { until } from '../../integration/data-directory.js';
-import { startPluginNode, type PluginNode } from '../../plugins/runtime/start-plugin-node.js';
+import { HIGHEST_VERSION } from '../../../src/base/versions.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeNetwork } from '../../../src/platform/network/node-network.ts';
+import { helloFields } from '../../../src/replication/peers/handshake.ts';
+import { DEFAULT_PEER_LIMITS } from '../../../src/replication/peers/limits.ts';
+import { PeerSocket } from '../../../src/replication/peers/peer-socket.ts';
+import { until } from '../../integration/data-directory.ts';
+import { startPluginNode, type PluginNode } from '../../plugins/runtime/start-plugin-node.ts';
 
 const SOURCE = `export default async function (plugin) {
   await plugin.cairn.createIndex('by-n', { prefix: 'order:', fields: ['n'] });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { queuedRequestBytes } from '../../../src/ports/memory-budget.js';
-import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
-import { defaultSizes } from '../../../src/server/config/default-sizes.js';
-import { memoryAccount, type MemoryAccount } from '../../../src/server/node/memory-account.js';
-import { tableRows } from '../../docs/pages.js';
+import { queuedRequestBytes } from '../../../src/ports/memory-budget.ts';
+import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.ts';
+import { defaultSizes } from '../../../src/server/config/default-sizes.ts';
+import { memoryAccount, type MemoryAccount } from '../../../src/server/node/memory-account.ts';
+import { tableRows } from '../../docs/pages.ts';
 
 const MIB = 1 << 20;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ownAddress } from '../../../src/server/node/peer-links.js';
+import { ownAddress } from '../../../src/server/node/peer-links.ts';
 
 const JOINED = { cluster: [], nodeId: 'n2', advertiseHost: '', host: '10.0.0.2' };
 const CONTACTS = [{ nodeId: 'n2', incarnation: 'two', host: '10.0.0.1', port: 9091 }];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { listen } from '../../../src/server/node/peer-links.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { listen } from '../../../src/server/node/peer-links.ts';
 
 test('a peer that closes its connections during a split is not taken for a crashed leader', async () => {
   let isHolding = true;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { RequestGate } from '../../../src/server/api/request-gate.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { ReopeningNode, type ReopeningHooks } from '../../../src/server/node/reopening-node.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { RequestGate } from '../../../src/server/api/request-gate.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { ReopeningNode, type ReopeningHooks } from '../../../src/server/node/reopening-node.ts';
 
 /** `whileOpening` gets the number of each node, from 1. */
 async function start(whileOpening: (number: number, hooks: ReopeningHooks) => void = () => {}) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Prng } from '../../../sim/prng.js';
-import { NO_MEMBER, type Entry, type MemberId } from '../../../src/replication/raft/entry.js';
-import type { Message } from '../../../src/replication/raft/message.js';
-import type { Raft } from '../../../src/replication/raft/raft.js';
+import type { Prng } from '../../../sim/prng.ts';
+import { NO_MEMBER, type Entry, type MemberId } from '../../../src/replication/raft/entry.ts';
+import type { Message } from '../../../src/replication/raft/message.ts';
+import type { Raft } from '../../../src/replication/raft/raft.ts';
 
 /** The terms of a log's entries, from entry 1 on. Term and index name an entry. */
 type Terms = number[];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import type { ReopeningNode } from '../../../src/server/node/reopening-node.js';
-import type { ClientListeners } from '../../../src/server/node/serve-clients.js';
-import { Shutdown } from '../../../src/server/node/shutdown.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import type { ReopeningNode } from '../../../src/server/node/reopening-node.ts';
+import type { ClientListeners } from '../../../src/server/node/serve-clients.ts';
+import { Shutdown } from '../../../src/server/node/shutdown.ts';
 
 const NOTICE_MS = 5000;
 const LEAVING_EPOCH = 7;

@@ -1,14 +1,14 @@
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { openNode, type Node } from '../../../src/server/node/node.js';
-import type { NodeService } from '../../../src/database/service/node-service.js';
-import type { Condition } from '../../../src/database/commands/condition.js';
-import type { BatchOperation } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import type { SimMachine } from '../../../sim/sim-machine.js';
-import { aloneOn } from './alone.js';
-import { collectItems } from '../../../src/database/reads/scan-items.js';
-import { LocalOnly } from '../../database/service/local-only.js';
-import { batch, put, remove, type PutOptions, type Written } from '../../../sim/writing.js';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { openNode, type Node } from '../../../src/server/node/node.ts';
+import type { NodeService } from '../../../src/database/service/node-service.ts';
+import type { Condition } from '../../../src/database/commands/condition.ts';
+import type { BatchOperation } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import type { SimMachine } from '../../../sim/sim-machine.ts';
+import { aloneOn } from './alone.ts';
+import { collectItems } from '../../../src/database/reads/scan-items.ts';
+import { LocalOnly } from '../../database/service/local-only.ts';
+import { batch, put, remove, type PutOptions, type Written } from '../../../sim/writing.ts';
 
 /**
  * A node on a simulated machine, for tests of one situation. All its keys are in one partition by

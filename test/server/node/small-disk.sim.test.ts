@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { DEFAULT_HOLD_LIMITS, type Consumer } from '../../../src/database/watch/consumer.js';
-import { KIB, leaveFree, start, valueOf } from './filling.js';
-import type { SimNode } from './sim-node.js';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { DEFAULT_HOLD_LIMITS, type Consumer } from '../../../src/database/watch/consumer.ts';
+import { KIB, leaveFree, start, valueOf } from './filling.ts';
+import type { SimNode } from './sim-node.ts';
 
 /** The reserve is three memtables and one segment. */
 const SIZES = { memtableSizeBytes: 64 * KIB, logSegmentSizeBytes: 64 * KIB, historyWindowMs: 0 };

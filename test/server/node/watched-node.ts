@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, type TestContext } from 'node:test';
-import { CairnClient, type ClientOptions } from '../../../src/client/index.js';
-import type { RunningNode } from '../../../src/main.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.js';
-import { startInProcess } from '../../integration/node-in-process.js';
+import { CairnClient, type ClientOptions } from '../../../src/client/index.ts';
+import type { RunningNode } from '../../../src/main.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.ts';
+import { startInProcess } from '../../integration/node-in-process.ts';
 
 /** A real node for tests of watches. */
 export class WatchedNode {

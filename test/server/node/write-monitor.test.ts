@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
-import { Prng } from '../../../sim/prng.js';
-import { monitorWrites } from '../../../src/server/node/monitors.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { monitorWrites } from '../../../src/server/node/monitors.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
 
 const FULL = new CairnError('disk_full', 'no space left for tables');
 

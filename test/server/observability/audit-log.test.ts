@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AuditLog } from '../../../src/server/observability/audit-log.js';
-import { LogLines } from '../api/log-lines.js';
-import { MemoryFile } from '../api/memory-file.js';
-import { ManualClock } from '../api/binary/harness.js';
+import { AuditLog } from '../../../src/server/observability/audit-log.ts';
+import { LogLines } from '../api/log-lines.ts';
+import { MemoryFile } from '../api/memory-file.ts';
+import { ManualClock } from '../api/binary/harness.ts';
 
 const LINE = { user: 'ann', address: '10.0.0.7', requestId: 'a-1', what: 'get', key: 'orders/7' };
 

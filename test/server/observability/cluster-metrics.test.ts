@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { newCounters } from '../../../src/replication/peers/stats.js';
+import { Prng } from '../../../sim/prng.ts';
+import { newCounters } from '../../../src/replication/peers/stats.ts';
 import {
   observeBackup,
   observeGroups,
@@ -10,11 +10,11 @@ import {
   observePeers,
   observeTransactions,
   observeWatches,
-} from '../../../src/server/observability/cluster-metrics.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { SimNode } from '../node/sim-node.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { TxnWorld } from '../../database/transactions/txn-world.js';
+} from '../../../src/server/observability/cluster-metrics.ts';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { SimNode } from '../node/sim-node.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { TxnWorld } from '../../database/transactions/txn-world.ts';
 
 test('each group tells its role, term, lag and elections', async () => {
   const { node } = await SimNode.start(SimMachine.first(new Prng(1)));

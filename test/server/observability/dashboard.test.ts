@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { projectRoot } from '../../tidy/source-tree.js';
+import { projectRoot } from '../../tidy/source-tree.ts';
 
 interface Query {
   readonly expr: string;

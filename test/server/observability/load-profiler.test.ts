@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import type { HeavyHitter } from '../../../src/base/heavy-hitters.js';
-import { LoadProfiler, MAX_OBSERVATIONS } from '../../../src/server/observability/load-profiler.js';
-import { RequestDetails } from '../../../src/server/observability/request-details.js';
-import { RequestSeries } from '../../../src/server/observability/request-metrics.js';
-import { ManualClock } from '../api/binary/harness.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { HeavyHitter } from '../../../src/base/heavy-hitters.ts';
+import { LoadProfiler, MAX_OBSERVATIONS } from '../../../src/server/observability/load-profiler.ts';
+import { RequestDetails } from '../../../src/server/observability/request-details.ts';
+import { RequestSeries } from '../../../src/server/observability/request-metrics.ts';
+import { ManualClock } from '../api/binary/harness.ts';
 
 const GET = new RequestSeries('tcp', 'get', 'read');
 const QUERY = new RequestSeries('http', 'query', 'read');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHistogram } from 'node:perf_hooks';
 import { test } from 'node:test';
-import { LOOP_DELAY_RESOLUTION_MS, LoopDelaySummary } from '../../../src/server/observability/loop-delay.js';
+import { LOOP_DELAY_RESOLUTION_MS, LoopDelaySummary } from '../../../src/server/observability/loop-delay.ts';
 
 test('every scrape sees a stall until the second rotation, and sum and count never fall', () => {
   const histograms = [createHistogram(), createHistogram()];

@@ -4,13 +4,13 @@ import {
   MetricsHistory,
   type MetricsHistoryOptions,
   type NodeGauges,
-} from '../../../src/server/observability/metrics-history.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { GET } from '../../../src/server/api/operations/get.js';
-import { HEALTH } from '../../../src/server/api/operations/management/health.js';
-import { PUT } from '../../../src/server/api/operations/put.js';
-import { statusOfOutcome } from '../../../src/server/api/problem.js';
-import { ManualClock } from '../api/binary/harness.js';
+} from '../../../src/server/observability/metrics-history.ts';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { GET } from '../../../src/server/api/operations/get.ts';
+import { HEALTH } from '../../../src/server/api/operations/management/health.ts';
+import { PUT } from '../../../src/server/api/operations/put.ts';
+import { statusOfOutcome } from '../../../src/server/api/problem.ts';
+import { ManualClock } from '../api/binary/harness.ts';
 
 const GAUGES: NodeGauges = { logBytes: 1, tableBytes: 2, compactedBytes: 0, memoryBytes: 3, loopDelayP99Ms: 1.234 };
 const STEP_MS = 10_000;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { observePlugins } from '../../../src/server/observability/plugin-metrics.js';
-import type { PluginStatus } from '../../../src/ports/plugins.js';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { observePlugins } from '../../../src/server/observability/plugin-metrics.ts';
+import type { PluginStatus } from '../../../src/ports/plugins.ts';
 
 async function samplesOf(plugins: PluginStatus | null): Promise<string[]> {
   const metrics = new Metrics();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { observeProcess } from '../../../src/server/observability/process-metrics.js';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { observeProcess } from '../../../src/server/observability/process-metrics.ts';
 
 test('the process tells whether it is ready, its clock, its disk, its memory and its CPU time', async () => {
   const metrics = new Metrics();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { RecentSlowRequests, type SlowRequest } from '../../../src/server/observability/slow-requests.js';
+import { RecentSlowRequests, type SlowRequest } from '../../../src/server/observability/slow-requests.ts';
 
 test('the last hundred slow requests are kept, the newest first, and all reach the log', () => {
   const logged: SlowRequest[] = [];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { putOf, write } from '../../../sim/writing.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { ClientActivity, RequestSeries } from '../../../src/server/observability/request-metrics.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { putOf, write } from '../../../sim/writing.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { ClientActivity, RequestSeries } from '../../../src/server/observability/request-metrics.ts';
 
 test('the activity of clients counts their reads and writes with any outcome, but no other requests', () => {
   const series = (['read', 'write', 'other', 'management'] as const).map(

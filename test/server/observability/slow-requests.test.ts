@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SlowRequests, type SlowRequest } from '../../../src/server/observability/slow-requests.js';
-import { LogLines } from '../api/log-lines.js';
-import { ManualClock } from '../api/binary/harness.js';
+import { SlowRequests, type SlowRequest } from '../../../src/server/observability/slow-requests.ts';
+import { LogLines } from '../api/log-lines.ts';
+import { ManualClock } from '../api/binary/harness.ts';
 
 const REQUEST: SlowRequest = {
   protocol: 'http',

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SplitJson } from '../../../src/base/split-json.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
-import { observeSplits } from '../../../src/server/observability/split-metrics.js';
+import type { SplitJson } from '../../../src/base/split-json.ts';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
+import { observeSplits } from '../../../src/server/observability/split-metrics.ts';
 
 async function samplesOf(split: SplitJson | null): Promise<string[]> {
   const metrics = new Metrics();

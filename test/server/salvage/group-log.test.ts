@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { createIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { COPIED } from '../../../src/replication/groups/entry-kinds.js';
-import { initialConfiguration } from '../../../src/replication/raft/configuration.js';
-import { GroupLog } from '../../../src/server/salvage/group-log.js';
-import { Replica } from '../../../src/server/salvage/replica.js';
-import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.js';
+import { Prng } from '../../../sim/prng.ts';
+import { createIdentity } from '../../../src/replication/cluster/members/node-identity.ts';
+import { COPIED } from '../../../src/replication/groups/entry-kinds.ts';
+import { initialConfiguration } from '../../../src/replication/raft/configuration.ts';
+import { GroupLog } from '../../../src/server/salvage/group-log.ts';
+import { Replica } from '../../../src/server/salvage/replica.ts';
+import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.ts';
 
 /** `terms` has the term of each entry from index 1 on, or 0 for a damaged entry. */
 function replicaOf(nodeId: string, terms: readonly number[], appliedIndex = 0): Replica {

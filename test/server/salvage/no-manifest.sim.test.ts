@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
-import { randomHex } from '../../../src/ports/random.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { started } from '../../database/splits/splitting.js';
-import { directoryKeys, testKey } from '../../encoding/codec/test-keys.js';
-import { SimNode } from '../node/sim-node.js';
+import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.ts';
+import { randomHex } from '../../../src/ports/random.ts';
+import type { NodeOptions } from '../../../src/server/node/node-options.ts';
+import { started } from '../../database/splits/splitting.ts';
+import { directoryKeys, testKey } from '../../encoding/codec/test-keys.ts';
+import { SimNode } from '../node/sim-node.ts';
 
 const KEY = testKey(1);
 const pathsOf = (disk: SimDisk, name: string): string[] => disk.paths().filter((path) => path.includes(name));

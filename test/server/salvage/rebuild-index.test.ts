@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { Keyring } from '../../../src/encoding/codec/keyring.js';
-import { rebuildIndex } from '../../../src/server/salvage/rebuild-index.js';
-import { makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import type { TableFile } from '../../../src/storage/lsm/version/table-file.js';
-import { directoryKeys, testKey } from '../../encoding/codec/test-keys.js';
-import { documentRecord, lines } from '../../storage/lsm/table/documents.js';
-import { buildTable } from '../../storage/lsm/table-fixtures.js';
+import { Prng } from '../../../sim/prng.ts';
+import { Keyring } from '../../../src/encoding/codec/keyring.ts';
+import { rebuildIndex } from '../../../src/server/salvage/rebuild-index.ts';
+import { makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import type { TableFile } from '../../../src/storage/lsm/version/table-file.ts';
+import { directoryKeys, testKey } from '../../encoding/codec/test-keys.ts';
+import { documentRecord, lines } from '../../storage/lsm/table/documents.ts';
+import { buildTable } from '../../storage/lsm/table-fixtures.ts';
 
 test('a table without its footer keeps all of its blocks, whatever their compression', () => {
   const prng = new Prng(1);

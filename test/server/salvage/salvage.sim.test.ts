@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { askTransaction } from '../../../sim/cluster/client-transaction.js';
-import { CopiedHost } from '../../../sim/cluster/faults/copied-volumes.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { Prng } from '../../../sim/prng.js';
-import { put as putValue, remove } from '../../../sim/writing.js';
-import { readFileSync } from '../../../src/ports/file-io.js';
-import { randomHex } from '../../../src/ports/random.js';
+import { askTransaction } from '../../../sim/cluster/client-transaction.ts';
+import { CopiedHost } from '../../../sim/cluster/faults/copied-volumes.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { put as putValue, remove } from '../../../sim/writing.ts';
+import { readFileSync } from '../../../src/ports/file-io.ts';
+import { randomHex } from '../../../src/ports/random.ts';
 
 async function clusterOf(
   t: TestContext,

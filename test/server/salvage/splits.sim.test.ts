@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.js';
-import type { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { Prng } from '../../../sim/prng.js';
-import { remove } from '../../../sim/writing.js';
-import { FAILPOINTS, watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { nodesOf, requestSplit, split, started, untilSplit } from '../../database/splits/splitting.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.ts';
+import type { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { remove } from '../../../sim/writing.ts';
+import { FAILPOINTS, watchFailpoints, type Failpoint } from '../../../src/base/failpoints.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { nodesOf, requestSplit, split, started, untilSplit } from '../../database/splits/splitting.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key:${i}`);
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { checkAccess, type AccessCall, type AccessChange, type UserRights } from '../../../sim/checkers/access.js';
+import { checkAccess, type AccessCall, type AccessChange, type UserRights } from '../../../sim/checkers/access.ts';
 
 const MAX_AGE = 1000;
 const ALL: UserRights = { read: [''], write: [''], login: 1 };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkRoom, messageKey, SQUATTER, type RoomAnswer } from '../../../sim/checkers/appends.js';
-import { RowHistory } from '../../../sim/checkers/queries/row-history.js';
-import { USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { checkRoom, messageKey, SQUATTER, type RoomAnswer } from '../../../sim/checkers/appends.ts';
+import { RowHistory } from '../../../sim/checkers/queries/row-history.ts';
+import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 
 const KEYS = { room: 'room', counter: 'last', prefix: 'message:' };
 

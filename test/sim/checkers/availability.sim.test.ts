@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AvailabilityChecker } from '../../../sim/checkers/availability.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { AvailabilityChecker } from '../../../sim/checkers/availability.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('Rule healthy-majority-serves: the majority serves every kind of request, and a node that is cut off serves none', async (t) => {
   const world = new StagedCluster(1, { nodes: 3, groups: 2 });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { revisionToMs, REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { checkBackups, type BackupClaim, type Restored, type RestoredItem } from '../../../sim/checkers/backups.js';
-import type { Operation } from '../../../sim/checkers/operation.js';
-import type { Scan } from '../../../sim/checkers/scan.js';
+import { revisionToMs, REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import { checkBackups, type BackupClaim, type Restored, type RestoredItem } from '../../../sim/checkers/backups.ts';
+import type { Operation } from '../../../sim/checkers/operation.ts';
+import type { Scan } from '../../../sim/checkers/scan.ts';
 
 function put(id: number, key: string, revision: number, ttlMs?: number): Operation {
   const call = { kind: 'put', value: `v${id}`, condition: null, ...(ttlMs && { ttlMs }) } as const;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionAtMs } from '../../../src/base/times.js';
-import { ClockCeiling } from '../../../sim/checkers/clock-ceiling.js';
+import { revisionAtMs } from '../../../src/base/times.ts';
+import { ClockCeiling } from '../../../sim/checkers/clock-ceiling.ts';
 
 const START_MS = Date.UTC(2026, 0, 1);
 const DAY_MS = 86_400_000;

@@ -1,13 +1,13 @@
-import type { Host } from '../../../sim/cluster/host.js';
-import { LOWEST_VERSION } from '../../../src/base/versions.js';
-import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { RowReader } from '../../../src/replication/groups/rows.js';
-import { CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { nodeOf, versionOf, type ClusterMap } from '../../../src/replication/cluster/members/cluster-map.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
-import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { LOWEST_VERSION } from '../../../src/base/versions.ts';
+import { readCheckedJson } from '../../../src/encoding/codec/checked-json.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { RowReader } from '../../../src/replication/groups/rows.ts';
+import { CLUSTER_DATA, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { nodeOf, versionOf, type ClusterMap } from '../../../src/replication/cluster/members/cluster-map.ts';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.ts';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.ts';
+import { InvariantViolation } from '../../../sim/checkers/invariant-violation.ts';
 
 const RULE = 'nothing-new-before-the-version';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PersistRequest } from '../../../src/replication/raft/ready.js';
-import { DiskLog } from '../../../sim/checkers/disk-log.js';
+import type { PersistRequest } from '../../../src/replication/raft/ready.ts';
+import { DiskLog } from '../../../sim/checkers/disk-log.ts';
 
 function write(sequence: number, from: number, to: number): PersistRequest {
   return { sequence, snapshot: null, hardState: null, truncateFrom: 0, entries: { from, to }, clockBound: 0 };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkDurability, type FinalValue } from '../../../sim/checkers/durability.js';
-import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';
+import { checkDurability, type FinalValue } from '../../../sim/checkers/durability.ts';
+import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.ts';
 
 const DELETE: Call = { kind: 'delete', condition: null };
 const UNKNOWN: Outcome = { kind: 'unknown' };

@@ -1,4 +1,4 @@
-import type { Condition, Operation } from '../../../sim/checkers/operation.js';
+import type { Condition, Operation } from '../../../sim/checkers/operation.ts';
 
 interface State {
   readonly value: string | null;

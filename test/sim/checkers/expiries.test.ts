@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionToMs } from '../../../src/base/times.js';
-import { expiriesOf, type ReachedAt } from '../../../sim/checkers/expiries.js';
-import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
-import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';
+import { revisionToMs } from '../../../src/base/times.ts';
+import { expiriesOf, type ReachedAt } from '../../../sim/checkers/expiries.ts';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.ts';
+import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.ts';
 
 const PUT: Call = { kind: 'put', value: 'v', condition: null, ttlMs: 1000 };
 const GET: Call = { kind: 'get' };

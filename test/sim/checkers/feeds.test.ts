@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { checkFeedFolders, type FedFile } from '../../../sim/checkers/feed-files.js';
-import { checkFeeds, type FedBatch, type FedChange, type FeedRun } from '../../../sim/checkers/feeds.js';
-import type { Operation } from '../../../sim/checkers/operation.js';
+import { checkFeedFolders, type FedFile } from '../../../sim/checkers/feed-files.ts';
+import { checkFeeds, type FedBatch, type FedChange, type FeedRun } from '../../../sim/checkers/feeds.ts';
+import type { Operation } from '../../../sim/checkers/operation.ts';
 
 function put(id: number, key: string, revision: number): Operation {
   const call = { kind: 'put', value: `v${id}`, condition: null } as const;

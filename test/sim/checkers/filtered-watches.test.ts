@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Operation } from '../../../sim/checkers/operation.js';
-import type { Scan } from '../../../sim/checkers/scan.js';
-import type { Watched, WatchedEvent } from '../../../sim/checkers/watched.js';
-import { checkWatches } from '../../../sim/checkers/watches.js';
+import type { Operation } from '../../../sim/checkers/operation.ts';
+import type { Scan } from '../../../sim/checkers/scan.ts';
+import type { Watched, WatchedEvent } from '../../../sim/checkers/watched.ts';
+import { checkWatches } from '../../../sim/checkers/watches.ts';
 
 function put(id: number, value: string): Operation {
   const call = { kind: 'put', value, condition: null } as const;

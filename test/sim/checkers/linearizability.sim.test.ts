@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Prng } from '../../../sim/prng.js';
-import { hasOrder } from './every-order.js';
-import { checkLinearizable, UndecidedError } from '../../../sim/checkers/linearizability.js';
-import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.js';
-import { registerHistory } from './register-history.js';
+import { Prng } from '../../../sim/prng.ts';
+import { hasOrder } from './every-order.ts';
+import { checkLinearizable, UndecidedError } from '../../../sim/checkers/linearizability.ts';
+import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.ts';
+import { registerHistory } from './register-history.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
 const GET: Call = { kind: 'get' };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
-import type { LogEntry } from '../../../sim/checkers/log-mirror.js';
-import { RaftInvariants, type RecoveredReplica } from '../../../sim/checkers/raft-invariants.js';
-import type { AppliedEntry } from '../../../sim/checkers/revision-order.js';
+import { InvariantViolation } from '../../../sim/checkers/invariant-violation.ts';
+import type { LogEntry } from '../../../sim/checkers/log-mirror.ts';
+import { RaftInvariants, type RecoveredReplica } from '../../../sim/checkers/raft-invariants.ts';
+import type { AppliedEntry } from '../../../sim/checkers/revision-order.ts';
 
 const G = 1;
 const EMPTY: RecoveredReplica = {

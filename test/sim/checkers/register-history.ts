@@ -1,5 +1,5 @@
-import type { Prng } from '../../../sim/prng.js';
-import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.js';
+import type { Prng } from '../../../sim/prng.ts';
+import type { Call, Condition, Operation, Outcome } from '../../../sim/checkers/operation.ts';
 
 export interface RegisterHistoryOptions {
   readonly clients: number;

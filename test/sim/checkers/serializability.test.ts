@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
-import type { Operation } from '../../../sim/checkers/operation.js';
-import { compareKeys, looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
-import { checkSerializable, type SerializabilityViolation } from '../../../sim/checkers/serializability.js';
-import { snapshotHistory, type SnapshotHistory } from './snapshot-history.js';
+import { Prng } from '../../../sim/prng.ts';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.ts';
+import type { Operation } from '../../../sim/checkers/operation.ts';
+import { compareKeys, looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.ts';
+import { checkSerializable, type SerializabilityViolation } from '../../../sim/checkers/serializability.ts';
+import { snapshotHistory, type SnapshotHistory } from './snapshot-history.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
 

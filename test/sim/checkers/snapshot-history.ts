@@ -1,12 +1,12 @@
-import type { Prng } from '../../../sim/prng.js';
-import type { Operation, Outcome } from '../../../sim/checkers/operation.js';
-import { compareKeys, isInRange, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
+import type { Prng } from '../../../sim/prng.ts';
+import type { Operation, Outcome } from '../../../sim/checkers/operation.ts';
+import { compareKeys, isInRange, type Scan, type ScanItem } from '../../../sim/checkers/scan.ts';
 import {
   keysOf,
   type Transaction,
   type TransactionCall,
   type TransactionOutcome,
-} from '../../../sim/checkers/transaction.js';
+} from '../../../sim/checkers/transaction.ts';
 
 export interface SnapshotHistoryOptions {
   readonly steps: number;

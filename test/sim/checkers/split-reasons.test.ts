@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SplitReasons } from '../../../sim/checkers/split-reasons.js';
+import { SplitReasons } from '../../../sim/checkers/split-reasons.ts';
 
 test('the checker accepts an automatic split only after growth', () => {
   const reasons = new SplitReasons();

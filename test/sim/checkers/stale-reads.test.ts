@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionAtMs } from '../../../src/base/times.js';
-import { expiriesOf } from '../../../sim/checkers/expiries.js';
-import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
-import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';
-import { sightingsOf } from '../../../sim/checkers/sightings.js';
-import { checkStaleReads, provenBy, type StaleRead } from '../../../sim/checkers/stale-reads.js';
+import { revisionAtMs } from '../../../src/base/times.ts';
+import { expiriesOf } from '../../../sim/checkers/expiries.ts';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.ts';
+import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.ts';
+import { sightingsOf } from '../../../sim/checkers/sightings.ts';
+import { checkStaleReads, provenBy, type StaleRead } from '../../../sim/checkers/stale-reads.ts';
 
 const MS = 1000;
 const DELETE: Call = { kind: 'delete', condition: null };

@@ -4,8 +4,8 @@ import {
   changedConfiguration,
   initialConfiguration,
   type Configuration,
-} from '../../../src/replication/raft/configuration.js';
-import { steadyMajority, type WorkingReplica } from '../../../sim/checkers/steady-majority.js';
+} from '../../../src/replication/raft/configuration.ts';
+import { steadyMajority, type WorkingReplica } from '../../../sim/checkers/steady-majority.ts';
 
 const THREE = initialConfiguration(['n1', 'n2', 'n3']);
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
-import type { Operation } from '../../../sim/checkers/operation.js';
-import { looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.js';
-import { checkSerializable, type SerializabilityViolation } from '../../../sim/checkers/serializability.js';
-import { sightingsOf } from '../../../sim/checkers/sightings.js';
-import { snapshotHistory, type SnapshotHistory } from './snapshot-history.js';
+import { Prng } from '../../../sim/prng.ts';
+import { checkLinearizable } from '../../../sim/checkers/linearizability.ts';
+import type { Operation } from '../../../sim/checkers/operation.ts';
+import { looksOf, type Scan, type ScanItem } from '../../../sim/checkers/scan.ts';
+import { checkSerializable, type SerializabilityViolation } from '../../../sim/checkers/serializability.ts';
+import { sightingsOf } from '../../../sim/checkers/sightings.ts';
+import { snapshotHistory, type SnapshotHistory } from './snapshot-history.ts';
 import {
   partsOf,
   settle,
@@ -14,7 +14,7 @@ import {
   type TransactionCall,
   type TransactionOutcome,
   type TransactionWrite,
-} from '../../../sim/checkers/transaction.js';
+} from '../../../sim/checkers/transaction.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TriggerChecker, type TakenChange } from './triggers.js';
+import { TriggerChecker, type TakenChange } from './triggers.ts';
 
 const OLD: TakenChange = { type: 'state', key: 'a', revision: 1, value: 1 };
 const PUT: TakenChange = { type: 'put', key: 'b', revision: 2, value: 2 };

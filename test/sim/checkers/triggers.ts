@@ -1,8 +1,8 @@
 // Checks the rule triggers-miss-nothing. The writers say what they have written, and the handlers
 // of all nodes say what they have taken. The checker knows nothing of checkpoints or locks.
 
-import type { Change } from '../../../src/plugins/runtime/types.js';
-import { InvariantViolation } from '../../../sim/checkers/invariant-violation.js';
+import type { Change } from '../../../src/plugins/runtime/types.ts';
+import { InvariantViolation } from '../../../sim/checkers/invariant-violation.ts';
 
 const RULE = 'triggers-miss-nothing';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Operation } from '../../../sim/checkers/operation.js';
-import type { Watched, WatchedEvent } from '../../../sim/checkers/watched.js';
-import { checkWatches } from '../../../sim/checkers/watches.js';
+import type { Operation } from '../../../sim/checkers/operation.ts';
+import type { Watched, WatchedEvent } from '../../../sim/checkers/watched.ts';
+import { checkWatches } from '../../../sim/checkers/watches.ts';
 
 function put(id: number, key: string, revision: number, ttlMs?: number): Operation {
   const call = { kind: 'put', value: `v${id}`, condition: null, ...(ttlMs && { ttlMs }) } as const;

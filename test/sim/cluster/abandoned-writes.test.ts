@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ServingCluster } from '../../../sim/cluster/failover/serving-cluster.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { putOf, putOperation, write } from '../../../sim/writing.js';
-import { CALLS_OF } from '../../../src/client/calls.js';
-import { BatchError } from '../../../src/client/errors.js';
-import type { Command } from '../../../src/database/commands/command.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
+import { ServingCluster } from '../../../sim/cluster/failover/serving-cluster.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { putOf, putOperation, write } from '../../../sim/writing.ts';
+import { CALLS_OF } from '../../../src/client/calls.ts';
+import { BatchError } from '../../../src/client/errors.ts';
+import type { Command } from '../../../src/database/commands/command.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
 
 const PARTITIONS = 4;
 const OLDER = '"older"';

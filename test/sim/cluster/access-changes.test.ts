@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { Access, Stored } from '../../../src/database/access/access.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { put } from '../../../sim/writing.js';
-import { flagsOf } from '../../../sim/cluster/features/features.js';
-import { changesAccess, runCluster } from '../../../sim/cluster/run.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { Access, Stored } from '../../../src/database/access/access.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { put } from '../../../sim/writing.ts';
+import { flagsOf } from '../../../sim/cluster/features/features.ts';
+import { changesAccess, runCluster } from '../../../sim/cluster/run.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 afterEach(() => plantMutations([]));
 

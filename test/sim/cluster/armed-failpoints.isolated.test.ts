@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
-import { Prng } from '../../../sim/prng.js';
-import { FailpointInjector, drawArmedFailpoints } from '../../../sim/cluster/armed-failpoints.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { FAILPOINT_FAULTS } from '../../../sim/cluster/failpoint-faults.js';
+import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { FailpointInjector, drawArmedFailpoints } from '../../../sim/cluster/armed-failpoints.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { FAILPOINT_FAULTS } from '../../../sim/cluster/failpoint-faults.ts';
 
 afterEach(() => watchFailpoints(null));
 

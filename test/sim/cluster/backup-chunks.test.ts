@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { spansOf } from '../../../sim/cluster/shared-target.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
-import { MemoryTarget } from '../../../sim/ports/memory-target.js';
+import { spansOf } from '../../../sim/cluster/shared-target.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget } from '../../../sim/ports/memory-target.ts';
 
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
 

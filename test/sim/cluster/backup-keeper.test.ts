@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
-import { Prng } from '../../../sim/prng.js';
-import { Settings } from '../../../src/replication/cluster/settings.js';
-import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
-import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { spansOf } from '../../../sim/cluster/shared-target.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
+import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { Settings } from '../../../src/replication/cluster/settings.ts';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { spansOf } from '../../../sim/cluster/shared-target.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
 
 const LIMIT_MS = 60_000;
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };

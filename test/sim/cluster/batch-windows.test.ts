@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { afterEach, test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
 import {
   BATCH_WINDOW_MS,
   MAX_BATCH_WINDOW_MS,
   READERS_STAY_MS,
-} from '../../../src/replication/groups/host/batch-windows.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { StagedWatch } from './staged-watch.js';
-import { DeferredEntries } from '../../../sim/cluster/standing/deferred-entries.js';
-import { Health } from '../../../sim/cluster/standing/health.js';
+} from '../../../src/replication/groups/host/batch-windows.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { StagedWatch } from './staged-watch.ts';
+import { DeferredEntries } from '../../../sim/cluster/standing/deferred-entries.ts';
+import { Health } from '../../../sim/cluster/standing/health.ts';
 
 /** The longest write in fine weather: two messages and two log writes, one behind the other. */
 const WRITE_MS = 10;

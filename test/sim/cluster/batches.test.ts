@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchOperation } from '../../../src/database/commands/command.js';
-import { batch, deletionOf, putOperation, type Written } from '../../../sim/writing.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { BatchOperation } from '../../../src/database/commands/command.ts';
+import { batch, deletionOf, putOperation, type Written } from '../../../sim/writing.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const GROUPS = 4;
 

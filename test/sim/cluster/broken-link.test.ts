@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { AvailabilityChecker } from '../../../sim/checkers/availability.js';
-import { BROKEN_LINK_GRACE_MS } from '../../../sim/cluster/faults/broken-link.js';
-import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.js';
-import { cutPairs } from '../../../sim/cluster/faults/inflict.js';
-import { slowDownLog } from '../../../sim/cluster/faults/slow-node.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { ZonedCluster } from '../../../sim/cluster/zones/zoned-cluster.js';
-import { MIN_RECOVERY_MS } from '../../../src/replication/groups/health/verdict.js';
-import { requestSplit } from '../../database/splits/splitting.js';
+import { AvailabilityChecker } from '../../../sim/checkers/availability.ts';
+import { BROKEN_LINK_GRACE_MS } from '../../../sim/cluster/faults/broken-link.ts';
+import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.ts';
+import { cutPairs } from '../../../sim/cluster/faults/inflict.ts';
+import { slowDownLog } from '../../../sim/cluster/faults/slow-node.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { ZonedCluster } from '../../../sim/cluster/zones/zoned-cluster.ts';
+import { MIN_RECOVERY_MS } from '../../../src/replication/groups/health/verdict.ts';
+import { requestSplit } from '../../database/splits/splitting.ts';
 
 const RULE = 'leaders-reach-all-nodes';
 

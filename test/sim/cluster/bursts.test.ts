@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AvailabilityChecker } from '../../../sim/checkers/availability.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { AvailabilityChecker } from '../../../sim/checkers/availability.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('Rule busy-nodes-queue: nodes that read from each other serve simultaneous bursts', async (t) => {
   const limits = { ...ROOMY, historyWindowMs: 60_000 };

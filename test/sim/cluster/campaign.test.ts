@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Totals } from '../../../sim/cluster/campaign.js';
-import { FEATURES, featuresOf, NO_FEATURES } from '../../../sim/cluster/features/features.js';
-import { Meetings } from '../../../sim/cluster/features/meetings.js';
-import { partitionCountOf } from '../../../sim/cluster/partition-counts.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { swarmOf } from '../../../sim/cluster/run.js';
-import { canSplit } from '../../../sim/cluster/splits/split-plan.js';
+import { Totals } from '../../../sim/cluster/campaign.ts';
+import { FEATURES, featuresOf, NO_FEATURES } from '../../../sim/cluster/features/features.ts';
+import { Meetings } from '../../../sim/cluster/features/meetings.ts';
+import { partitionCountOf } from '../../../sim/cluster/partition-counts.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { swarmOf } from '../../../sim/cluster/run.ts';
+import { canSplit } from '../../../sim/cluster/splits/split-plan.ts';
 
 /** Of 100 runs with feeds and ten calls each, which have reached nothing. */
 function totalsWith(answered: number): Totals {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { PastVersion } from '../../../src/encoding/codec/versions.js';
-import type { Operation } from '../../../sim/checkers/operation.js';
-import { checkVersions } from '../../../sim/cluster/check-versions.js';
-import { Reached } from '../../../sim/cluster/reached.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { PastVersion } from '../../../src/encoding/codec/versions.ts';
+import type { Operation } from '../../../sim/checkers/operation.ts';
+import { checkVersions } from '../../../sim/cluster/check-versions.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
 
 const write = { id: 1, client: 1, key: 'a', invoked: 1, returned: 2 };
 /** Put @5, deleted @6, put @8 without an answer. */

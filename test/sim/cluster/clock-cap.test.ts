@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/base/times.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Outcome } from '../../../sim/checkers/operation.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
+import { REVISIONS_PER_MS, revisionAtMs } from '../../../src/base/times.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Outcome } from '../../../sim/checkers/operation.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
 
 const DAY_MS = 86_400_000;
 const GROUPS = 4;

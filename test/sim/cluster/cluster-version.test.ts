@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
-import { LOWEST_VERSION as OLD } from '../../../src/base/versions.js';
-import { atVersion, writeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { PRETEND_VERSION as NEW } from '../../base/pretend-version.js';
-import { storedIdentity } from '../checkers/cluster-version.js';
-import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { MUTATIONS, plantMutations } from '../../../src/base/mutations.ts';
+import { LOWEST_VERSION as OLD } from '../../../src/base/versions.ts';
+import { atVersion, writeIdentity } from '../../../src/replication/cluster/members/node-identity.ts';
+import { PRETEND_VERSION as NEW } from '../../base/pretend-version.ts';
+import { storedIdentity } from '../checkers/cluster-version.ts';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const MAP_MS = 10_000;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { AvailabilityChecker } from '../../../sim/checkers/availability.js';
-import { checkNoCopyAccepted, CopiedHost, memberAt, startCopies } from '../../../sim/cluster/faults/copied-volumes.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { put } from '../../../sim/writing.js';
+import { AvailabilityChecker } from '../../../sim/checkers/availability.ts';
+import { checkNoCopyAccepted, CopiedHost, memberAt, startCopies } from '../../../sim/cluster/faults/copied-volumes.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { put } from '../../../sim/writing.ts';
 
 const ALL = ['n1', 'n2', 'n3'];
 /** Longer than a silent connection lasts, plus the longest pause between two attempts to connect. */

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { clusterMapOf } from '../../../src/server/node/serve-clients.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { clusterMapOf } from '../../../src/server/node/serve-clients.ts';
 
 const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 3) }, (_, i) => i + 1);
 

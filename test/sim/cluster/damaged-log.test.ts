@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import { testSeeds } from '../../storage/log/harness.js';
-import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { testSeeds } from '../../storage/log/harness.ts';
+import { FlippedRecord } from '../../../sim/cluster/flipped-record.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const PARTITIONS = [0, 1];
 

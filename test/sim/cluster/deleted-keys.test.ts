@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import { remove } from '../../../sim/writing.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { remove } from '../../../sim/writing.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const RANGE = { startKey: '', endKey: null, at: null, pageLimit: 100 } as const;
 const KEYS = Array.from({ length: 20 }, (_, i) => `job:${i + 10}`);

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Answer, BatchOperation, Command, Outcome, Sender } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import type { Service } from '../../../src/database/service/service.js';
-import type { Work } from '../../../src/database/writes/step.js';
-import { NO_MEMBER } from '../../../src/replication/raft/entry.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Answer, BatchOperation, Command, Outcome, Sender } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import type { Work } from '../../../src/database/writes/step.ts';
+import { NO_MEMBER } from '../../../src/replication/raft/entry.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const LARGE = JSON.stringify('x'.repeat(2000));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { Prng } from '../../../sim/prng.js';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { Prng } from '../../../sim/prng.ts';
 
 const CALM = { nodes: 3, replicationFactor: 3, groups: 1, hasMessageFaults: false, faults: new Set<never>() } as const;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EtcdWorkload } from '../../../sim/cluster/etcd/etcd-workload.js';
-import { NO_FEATURES } from '../../../sim/cluster/features/features.js';
-import { runMirrors } from '../../../sim/cluster/mirrors/run-mirrors.js';
-import { runCluster } from '../../../sim/cluster/run.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.js';
+import { EtcdWorkload } from '../../../sim/cluster/etcd/etcd-workload.ts';
+import { NO_FEATURES } from '../../../sim/cluster/features/features.ts';
+import { runMirrors } from '../../../sim/cluster/mirrors/run-mirrors.ts';
+import { runCluster } from '../../../sim/cluster/run.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.ts';
 
 /** The search for a planted bug ends at the first seed that finds it. */
 const MAX_SEEDS = 40;

@@ -2,16 +2,16 @@
 // here. 14571 is about turning authentication on, which Cairn does not have yet.
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { watchFailpoints } from '../../../src/base/failpoints.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { txnOf, TxnWorld } from '../../database/transactions/txn-world.js';
-import { versionsOf } from '../../../sim/versions-of.js';
-import { put, remove, write } from '../../../sim/writing.js';
-import { areLevel } from '../../../sim/cluster/same-state.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { StagedWatch } from './staged-watch.js';
-import { killAt } from './kill-at.js';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { watchFailpoints } from '../../../src/base/failpoints.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { txnOf, TxnWorld } from '../../database/transactions/txn-world.ts';
+import { versionsOf } from '../../../sim/versions-of.ts';
+import { put, remove, write } from '../../../sim/writing.ts';
+import { areLevel } from '../../../sim/cluster/same-state.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { StagedWatch } from './staged-watch.ts';
+import { killAt } from './kill-at.ts';
 
 const DAY_MS = 86_400_000;
 const KEYS = ['a', 'b', 'c', 'd'];

@@ -1,14 +1,14 @@
 // What went wrong with watches in etcd, with the numbers of its issues, staged here.
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import type { WatchedEvent } from '../../../sim/checkers/watched.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { answered, TxnWorld } from '../../database/transactions/txn-world.js';
-import { batch, put, putOperation, remove } from '../../../sim/writing.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { StagedWatch } from './staged-watch.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import type { WatchedEvent } from '../../../sim/checkers/watched.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations, type Mutation } from '../../../src/base/mutations.ts';
+import { answered, TxnWorld } from '../../database/transactions/txn-world.ts';
+import { batch, put, putOperation, remove } from '../../../sim/writing.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { StagedWatch } from './staged-watch.ts';
 
 const LONG_HISTORY = { ...ROOMY, historyWindowMs: 600_000 };
 

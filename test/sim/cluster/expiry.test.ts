@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { revisionToMs } from '../../../src/base/times.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import { put as write, type PutOptions } from '../../../sim/writing.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
+import { revisionToMs } from '../../../src/base/times.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { put as write, type PutOptions } from '../../../sim/writing.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
 
 const SEEDS = 4;
 const LIMIT_MS = 60_000;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DISTURBANCES } from '../../../sim/cluster/failover/disturbance.js';
-import { runFailover } from '../../../sim/cluster/failover/run-failover.js';
-import { runFalseAlarm } from '../../../sim/cluster/failover/run-false-alarm.js';
+import { DISTURBANCES } from '../../../sim/cluster/failover/disturbance.ts';
+import { runFailover } from '../../../sim/cluster/failover/run-failover.ts';
+import { runFalseAlarm } from '../../../sim/cluster/failover/run-false-alarm.ts';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 1) }, (_, i) => FIRST_SEED + i);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { FilledDisks, REMOVALS, type Removal } from '../../../sim/cluster/faults/filled-disks.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { bytes, KvWorld, message } from '../../database/etcd/kv-world.js';
+import { FilledDisks, REMOVALS, type Removal } from '../../../sim/cluster/faults/filled-disks.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { bytes, KvWorld, message } from '../../database/etcd/kv-world.ts';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runCluster } from '../../../sim/cluster/run.js';
+import { runCluster } from '../../../sim/cluster/run.ts';
 
 /** Three clients watch in the run of this seed. */
 const RUN = { seed: 12, untilMs: 500, filtersWatches: true, features: { queries: false } };

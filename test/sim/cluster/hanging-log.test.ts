@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 /** Each call is answered after 2 s at the latest, so the last one ends within 5 s. */
 const LAST_CALL_MS = 3000;

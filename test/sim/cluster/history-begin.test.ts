@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { revisionAtMs } from '../../../src/base/times.js';
-import { readCheckedJson, replaceCheckedJson } from '../../../src/encoding/codec/checked-json.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { EVERYTHING, StagedWatch } from './staged-watch.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { revisionAtMs } from '../../../src/base/times.ts';
+import { readCheckedJson, replaceCheckedJson } from '../../../src/encoding/codec/checked-json.ts';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../src/replication/cluster/members/node-identity.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { EVERYTHING, StagedWatch } from './staged-watch.ts';
 
 const LIMITS = { ...ROOMY, historyWindowMs: 600_000 };
 const [GONE, SERVED] = [Array(4).fill('history_gone'), Array(4).fill('served')];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('an idle group sends a third of the heartbeats and keeps its leader, unless a member is silent', async (t) => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });

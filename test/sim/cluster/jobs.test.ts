@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { starve } from '../../../sim/cluster/faults/slow-node.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import type { ClusterContext } from '../../../src/replication/cluster/context.js';
+import { starve } from '../../../sim/cluster/faults/slow-node.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import type { ClusterContext } from '../../../src/replication/cluster/context.ts';
 import {
   singletonJob,
   type JobRequest,
   type JobRun,
   type SingletonJob,
-} from '../../../src/replication/cluster/jobs.js';
-import { jsonRpc, RpcEndpoint } from '../../../src/replication/cluster/leader-rpc.js';
-import type { Versioned } from '../../../src/replication/cluster/settings.js';
-import { JobOwners } from '../../../sim/checkers/job-owners.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
+} from '../../../src/replication/cluster/jobs.ts';
+import { jsonRpc, RpcEndpoint } from '../../../src/replication/cluster/leader-rpc.ts';
+import type { Versioned } from '../../../src/replication/cluster/settings.ts';
+import { JobOwners } from '../../../sim/checkers/job-owners.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
 
 const SETTLE_MS = 8000;
 /** No release uses these numbers. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('a node that has moved and hears no leader can tell any other node where it is', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });

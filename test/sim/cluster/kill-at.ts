@@ -1,6 +1,6 @@
-import type { Host } from '../../../sim/cluster/host.js';
-import type { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { watchFailpoints, type Failpoint } from '../../../src/base/failpoints.ts';
 
 /** Ends the process when it reaches this failpoint. */
 export function killAt(failpoint: Failpoint, world: StagedCluster, host: Host, end: 'exit' | 'power-loss'): void {

@@ -1,11 +1,11 @@
 // A slow disk or a cut link widens the time between the append of an entry, its commit and its application.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { ROOMY } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { put } from '../../../sim/writing.js';
-import { settledCluster } from './settled-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { ROOMY } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { put } from '../../../sim/writing.ts';
+import { settledCluster } from './settled-cluster.ts';
 
 const SLOW_LOG_MS = 100;
 const IF_ABSENT = { condition: { absent: true } } as const;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { put, type Written } from '../../../sim/writing.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { put, type Written } from '../../../sim/writing.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
 
 const DAY_MS = 86_400_000;
 const KEY = Buffer.from('key');

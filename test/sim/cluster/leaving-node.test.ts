@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 /** Shorter than the silence after which a node counts as lost. */
 const SETTLING_MS = 1500;

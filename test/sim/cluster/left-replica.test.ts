@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
 
 /**
  * A follower leaves its group while the leader still counts on it. Resolves with the follower's

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { Swarm } from '../../../sim/cluster/swarm.js';
-import { putOf, write } from '../../../sim/writing.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { ReadConfirmation } from '../../../src/database/reads/read-confirmation.js';
-import type { TryOptions } from '../../../src/database/reads/scan.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { Swarm } from '../../../sim/cluster/swarm.ts';
+import { putOf, write } from '../../../sim/writing.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { ReadConfirmation } from '../../../src/database/reads/read-confirmation.ts';
+import type { TryOptions } from '../../../src/database/reads/scan.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
 
 async function settled(t: TestContext, shape: Partial<Swarm>): Promise<StagedCluster> {
   const world = new StagedCluster(1, { nodes: 3, groups: 1, ...shape });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { COPIED } from '../../../src/replication/groups/entry-kinds.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { COPIED } from '../../../src/replication/groups/entry-kinds.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 /** 1.1 MB in segments of 64 KiB. */
 const WRITES = 400;

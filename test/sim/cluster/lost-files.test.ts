@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { cutNewestSegment, deleteNewestSegment } from '../../../sim/cluster/faults/forgetful-disk.js';
-import { Promises } from '../../../sim/cluster/faults/promises.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
+import { cutNewestSegment, deleteNewestSegment } from '../../../sim/cluster/faults/forgetful-disk.ts';
+import { Promises } from '../../../sim/cluster/faults/promises.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
 
 /** No flush releases a segment. */
 const limits = { ...ROOMY, memtableSizeBytes: 1 << 20, logSegmentSizeBytes: 1 << 20, historyWindowMs: 600_000 };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const PARTITIONS = 8;
 /** Much less than a request's time-out, but enough for some elections and silent nodes. */

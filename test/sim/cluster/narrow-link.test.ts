@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const VALUE = 'x'.repeat(2800);
 const BYTES_PER_MS = 500;

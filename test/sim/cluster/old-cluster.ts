@@ -1,9 +1,9 @@
-import type { Host } from '../../../sim/cluster/host.js';
-import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
-import type { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { ClusterMap } from '../../../src/replication/cluster/members/cluster-map.js';
-import { atVersion, writeIdentity } from '../../../src/replication/cluster/members/node-identity.js';
-import { storedIdentity } from '../checkers/cluster-version.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.ts';
+import type { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { ClusterMap } from '../../../src/replication/cluster/members/cluster-map.ts';
+import { atVersion, writeIdentity } from '../../../src/replication/cluster/members/node-identity.ts';
+import { storedIdentity } from '../checkers/cluster-version.ts';
 
 /** Stops a running cluster, and gives its map and its directories this version. `more` changes the map further. */
 export async function stopAtVersion(world: StagedCluster, version: number, more: Partial<ClusterMap> = {}) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { remove } from '../../../sim/writing.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { remove } from '../../../sim/writing.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 afterEach(() => plantMutations([]));
 

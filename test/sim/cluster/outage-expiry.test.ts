@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { putOf, write } from '../../../sim/writing.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { putOf, write } from '../../../sim/writing.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const DAY_MS = 86_400_000;
 const HOUR_SECONDS = 3600;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { areLevel, checkSameState } from '../../../sim/cluster/same-state.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { areLevel, checkSameState } from '../../../sim/cluster/same-state.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 /**
  * A leader appends a write that reaches nobody. Its process stands still while another node leads.

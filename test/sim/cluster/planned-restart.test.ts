@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
-import { BinaryClient } from '../../../src/client/client.js';
-import { jsonProblem } from '../../../src/encoding/codec/json-scan.js';
-import { TcpServer } from '../../../src/server/api/binary/tcp-server.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
+import { BinaryClient } from '../../../src/client/client.ts';
+import { jsonProblem } from '../../../src/encoding/codec/json-scan.ts';
+import { TcpServer } from '../../../src/server/api/binary/tcp-server.ts';
+import { Metrics } from '../../../src/server/observability/metrics.ts';
 
 const CLIENT_PORT = 9090;
 /** A tenth of the shortest election timeout. */

@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 /**
  * Simulated nodes tick every 10 ms. A first election takes 60 to 120 ms. If votes are split,

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { portGet } from '../../../sim/cluster/port-get.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { portGet } from '../../../sim/cluster/port-get.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 /** By then each partition has its preferred leader, and keeps it. */
 const SETTLING_MS = 2000;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { ALL_KEYS } from '../../../src/base/key-ranges.js';
-import { deletedBy } from '../../../src/database/commands/delete-unchanged.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { deleteStep } from '../../../src/database/service/range-deletion.js';
-import type { Service } from '../../../src/database/service/service.js';
-import { named, put, write } from '../../../sim/writing.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { ALL_KEYS } from '../../../src/base/key-ranges.ts';
+import { deletedBy } from '../../../src/database/commands/delete-unchanged.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { deleteStep } from '../../../src/database/service/range-deletion.ts';
+import type { Service } from '../../../src/database/service/service.ts';
+import { named, put, write } from '../../../sim/writing.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const GROUPS = 4;
 const KEYS = Array.from({ length: 12 }, (_, i) => `job:${i + 10}`);

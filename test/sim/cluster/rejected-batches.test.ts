@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runRejectedBatches } from '../../../sim/cluster/failover/run-rejected-batches.js';
+import { runRejectedBatches } from '../../../sim/cluster/failover/run-rejected-batches.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3);
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);

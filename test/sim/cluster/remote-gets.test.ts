@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import type { Authenticator } from '../../../src/database/access/authenticator.js';
-import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.js';
-import { MAX_GETS } from '../../../src/database/reads/quorum-reads/remote-gets.js';
-import { ForwardedGets } from '../../../src/server/api/forwarded/forwarded-gets.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import type { Authenticator } from '../../../src/database/access/authenticator.ts';
+import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.ts';
+import { MAX_GETS } from '../../../src/database/reads/quorum-reads/remote-gets.ts';
+import { ForwardedGets } from '../../../src/server/api/forwarded/forwarded-gets.ts';
 
 /** By then the partition has its preferred leader, and all nodes know its replicas. */
 const SETTLING_MS = 3300;

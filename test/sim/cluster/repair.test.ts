@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { Prng } from '../../../sim/prng.js';
-import { put } from '../../../sim/writing.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { FlippedRecord } from '../../../sim/cluster/flipped-record.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import { drawSwarm } from '../../../sim/cluster/swarm.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { put } from '../../../sim/writing.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { FlippedRecord } from '../../../sim/cluster/flipped-record.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import { drawSwarm } from '../../../sim/cluster/swarm.ts';
 
 const KEY = Buffer.from('key');
 

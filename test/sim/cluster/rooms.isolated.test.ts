@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runMirrors } from '../../../sim/cluster/mirrors/run-mirrors.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { ClusterRooms } from '../../../sim/cluster/rooms/cluster-rooms.js';
-import { runCluster } from '../../../sim/cluster/run.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
+import { runMirrors } from '../../../sim/cluster/mirrors/run-mirrors.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { ClusterRooms } from '../../../sim/cluster/rooms/cluster-rooms.ts';
+import { runCluster } from '../../../sim/cluster/run.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
 
 const MAX_SEEDS = 12;
 

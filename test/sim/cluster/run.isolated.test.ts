@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { main } from '../../../sim/main.js';
-import { flagsOf } from '../../../sim/cluster/features/features.js';
-import { runCluster, swarmOf } from '../../../sim/cluster/run.js';
-import { Totals } from '../../../sim/cluster/campaign.js';
+import { main } from '../../../sim/main.ts';
+import { flagsOf } from '../../../sim/cluster/features/features.ts';
+import { runCluster, swarmOf } from '../../../sim/cluster/run.ts';
+import { Totals } from '../../../sim/cluster/campaign.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 6);
 async function sim(...parameters: string[]): Promise<{ code: number; text: string }> {

@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { Swarm } from '../../../sim/cluster/swarm.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { Swarm } from '../../../sim/cluster/swarm.ts';
 
 /** By then each partition has its preferred leader, and keeps it. */
 const SETTLING_MS = 2000;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { AvailabilityChecker, READ_KINDS, type RequestKind } from '../../../sim/checkers/availability.js';
-import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.js';
-import { losePackets, slowDownLog, slowDownReads, starve } from '../../../sim/cluster/faults/slow-node.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { SimCluster } from '../../../sim/cluster/sim-cluster.js';
-import type { ZoneLayout } from '../../../sim/cluster/zones/zone-layout.js';
-import type { SlowCause } from '../../../src/base/slowness.js';
-import { MIN_RECOVERY_MS } from '../../../src/replication/groups/health/verdict.js';
-import { TimedCluster } from './zones/timed-cluster.js';
+import { AvailabilityChecker, READ_KINDS, type RequestKind } from '../../../sim/checkers/availability.ts';
+import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.ts';
+import { losePackets, slowDownLog, slowDownReads, starve } from '../../../sim/cluster/faults/slow-node.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { SimCluster } from '../../../sim/cluster/sim-cluster.ts';
+import type { ZoneLayout } from '../../../sim/cluster/zones/zone-layout.ts';
+import type { SlowCause } from '../../../src/base/slowness.ts';
+import { MIN_RECOVERY_MS } from '../../../src/replication/groups/health/verdict.ts';
+import { TimedCluster } from './zones/timed-cluster.ts';
 
 /** Rule healthy-majority-serves applies from this time after a fault begins. */
 const GRACE_MS = 5000;

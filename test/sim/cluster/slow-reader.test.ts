@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 test('Rule old-versions-stay-covered: a slow reader holds up a snapshot for some seconds, then its range ends with history_gone', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1, limits: { ...ROOMY, snapshotAfterEntries: 5 } });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { areLevel, checkSameState } from '../../../sim/cluster/same-state.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { MIN_KEPT_ENTRIES } from '../../../sim/cluster/swarm.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { areLevel, checkSameState } from '../../../sim/cluster/same-state.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { MIN_KEPT_ENTRIES } from '../../../sim/cluster/swarm.ts';
 
 /** Longer than a change of leaders. */
 const INSTALL_MS = 500;

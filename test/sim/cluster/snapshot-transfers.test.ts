@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { areLevel, checkSameState } from '../../../sim/cluster/same-state.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { SwarmLimits } from '../../../sim/cluster/swarm.js';
-import type { ReplicaSnapshot } from '../../../src/storage/engine/snapshot/replica-snapshot.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { areLevel, checkSameState } from '../../../sim/cluster/same-state.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { SwarmLimits } from '../../../sim/cluster/swarm.ts';
+import type { ReplicaSnapshot } from '../../../src/storage/engine/snapshot/replica-snapshot.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
 
 const KEYS = 120;
 const CHUNK_MS = 20;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { MIN_KEPT_ENTRIES } from '../../../sim/cluster/swarm.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { MIN_KEPT_ENTRIES } from '../../../sim/cluster/swarm.ts';
 
 /** Of each piece of a snapshot. Meanwhile the leader flushes its memtable several times. */
 const PIECE_MS = 400;

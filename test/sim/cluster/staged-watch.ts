@@ -1,11 +1,11 @@
-import type { WatchedEvent } from '../../../sim/checkers/watched.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { KeyRange } from '../../../src/base/key-ranges.js';
-import { keyAfter } from '../../../src/database/reads/user-keys.js';
-import type { Watch } from '../../../src/database/watch/watch.js';
-import type { WatchOptions } from '../../../src/database/watch/watches.js';
-import { eventOf } from '../../../sim/cluster/watching.js';
+import type { WatchedEvent } from '../../../sim/checkers/watched.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { KeyRange } from '../../../src/base/key-ranges.ts';
+import { keyAfter } from '../../../src/database/reads/user-keys.ts';
+import type { Watch } from '../../../src/database/watch/watch.ts';
+import type { WatchOptions } from '../../../src/database/watch/watches.ts';
+import { eventOf } from '../../../sim/cluster/watching.ts';
 
 export const EVERYTHING: readonly KeyRange[] = [{ startKey: new Uint8Array(0), endKey: null }];
 

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { checkHistory } from '../../../sim/cluster/check-history.js';
-import { ClientHistory } from '../../../sim/cluster/client-history.js';
-import type { Host } from '../../../sim/cluster/host.js';
-import { portGet } from '../../../sim/cluster/port-get.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { WorkloadShape } from '../../../sim/cluster/swarm.js';
-import { Workload } from '../../../sim/cluster/workload.js';
-import { Prng } from '../../../sim/prng.js';
-import { put, putOf, write } from '../../../sim/writing.js';
-import { revisionToMs } from '../../../src/base/times.js';
-import { hashKey } from '../../../src/database/commands/key.js';
+import { checkHistory } from '../../../sim/cluster/check-history.ts';
+import { ClientHistory } from '../../../sim/cluster/client-history.ts';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { portGet } from '../../../sim/cluster/port-get.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { WorkloadShape } from '../../../sim/cluster/swarm.ts';
+import { Workload } from '../../../sim/cluster/workload.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { put, putOf, write } from '../../../sim/writing.ts';
+import { revisionToMs } from '../../../src/base/times.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
 
 const RULE = 'Rule stale-reads-show-a-past-state';
 const PARTITIONS = 2;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { nodesOf, requestSplit, started, untilSplit } from '../../database/splits/splitting.js';
-import { DamagedWorld } from './table-repair/damaged-world.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { nodesOf, requestSplit, started, untilSplit } from '../../database/splits/splitting.ts';
+import { DamagedWorld } from './table-repair/damaged-world.ts';
 
 const SINGLE_NODE = { nodes: 1, replicationFactor: 1, faults: new Set(['node-change'] as const) };
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { drawFaultPlan } from '../../../sim/cluster/fault-plan.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { drawSplitPlan, SPLIT_FAILPOINTS, SPLIT_REQUESTS } from '../../../sim/cluster/splits/split-plan.js';
-import { CALLS, drawSwarm, FAULTS, TRANSACTION_CALLS, withTransactions } from '../../../sim/cluster/swarm.js';
+import { Prng } from '../../../sim/prng.ts';
+import { drawFaultPlan } from '../../../sim/cluster/fault-plan.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { drawSplitPlan, SPLIT_FAILPOINTS, SPLIT_REQUESTS } from '../../../sim/cluster/splits/split-plan.ts';
+import { CALLS, drawSwarm, FAULTS, TRANSACTION_CALLS, withTransactions } from '../../../sim/cluster/swarm.ts';
 
 const SWARMS = Array.from({ length: 200 }, (_, seed) => drawSwarm(new Prng(seed)));
 

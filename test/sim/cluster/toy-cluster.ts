@@ -1,16 +1,16 @@
-import { xxHash32 } from '../../../src/base/hash.js';
-import type { Prng } from '../../../sim/prng.js';
-import type { Condition, Outcome } from '../../../sim/checkers/operation.js';
-import { compareKeys, isInRange } from '../../../sim/checkers/scan.js';
-import { keysOf, type TransactionCall, type TransactionOutcome } from '../../../sim/checkers/transaction.js';
-import type { Scheduler } from '../../../sim/ports/scheduler.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import type { Prng } from '../../../sim/prng.ts';
+import type { Condition, Outcome } from '../../../sim/checkers/operation.ts';
+import { compareKeys, isInRange } from '../../../sim/checkers/scan.ts';
+import { keysOf, type TransactionCall, type TransactionOutcome } from '../../../sim/checkers/transaction.ts';
+import type { Scheduler } from '../../../sim/ports/scheduler.ts';
 import type {
   BatchEntry,
   ClusterClient,
   ScanOutcome,
   ScanRange,
   StaleOutcome,
-} from '../../../sim/cluster/cluster-client.js';
+} from '../../../sim/cluster/cluster-client.ts';
 
 /** Bugs that the toy shows now and then. */
 export const TOY_BUGS = [

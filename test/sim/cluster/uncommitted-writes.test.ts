@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { put, putOf } from '../../../sim/writing.js';
-import { MAX_UNCOMMITTED_BYTES } from '../../../sim/cluster/sim-cluster.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { put, putOf } from '../../../sim/writing.ts';
+import { MAX_UNCOMMITTED_BYTES } from '../../../sim/cluster/sim-cluster.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const GROUPS = 8;
 const VALUE = 'x'.repeat(2800);

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { DATA_DIR } from '../../../sim/cluster/sim-cluster.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { Prng } from '../../../sim/prng.js';
-import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
-import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.js';
-import { joinCluster } from '../../../src/replication/cluster/members/join-cluster.js';
-import { readCheckedIdentity } from '../../../src/server/node/claim-identity.js';
-import { storedIdentity } from '../checkers/cluster-version.js';
-import { setUpgradeData, stopAtVersion } from './old-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { DATA_DIR } from '../../../sim/cluster/sim-cluster.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { MUTATIONS, plantMutations } from '../../../src/base/mutations.ts';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.ts';
+import { joinCluster } from '../../../src/replication/cluster/members/join-cluster.ts';
+import { readCheckedIdentity } from '../../../src/server/node/claim-identity.ts';
+import { storedIdentity } from '../checkers/cluster-version.ts';
+import { setUpgradeData, stopAtVersion } from './old-cluster.ts';
 
 const OLD = 17;
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 6);

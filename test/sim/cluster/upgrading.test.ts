@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { runUpgrade } from './upgrading.js';
+import { MUTATIONS, plantMutations, type Mutation } from '../../../src/base/mutations.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { runUpgrade } from './upgrading.ts';
 
 /** The last one has a single node. */
 const SEEDS = [2, 4, 5, 8];

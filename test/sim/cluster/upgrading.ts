@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import { LOWEST_VERSION } from '../../../src/base/versions.js';
-import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
-import { putOf, write } from '../../../sim/writing.js';
-import { PRETEND_FEATURE, PRETEND_VERSION } from '../../base/pretend-version.js';
-import { ClusterVersionChecker, NEW_KEY_PREFIX } from '../checkers/cluster-version.js';
-import { OperatorCalls } from '../../../sim/cluster/operator-calls.js';
-import type { Reached } from '../../../sim/cluster/reached.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { LOWEST_VERSION } from '../../../src/base/versions.ts';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { putOf, write } from '../../../sim/writing.ts';
+import { PRETEND_FEATURE, PRETEND_VERSION } from '../../base/pretend-version.ts';
+import { ClusterVersionChecker, NEW_KEY_PREFIX } from '../checkers/cluster-version.ts';
+import { OperatorCalls } from '../../../sim/cluster/operator-calls.ts';
+import type { Reached } from '../../../sim/cluster/reached.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const MAX_NODES = 5;
 /** Restarts with either release before the operator decides for the newest one. */

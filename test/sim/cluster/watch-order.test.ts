@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ROOMY } from '../../../sim/cluster/staged-cluster.js';
-import { put } from '../../../sim/writing.js';
-import { settledCluster } from './settled-cluster.js';
-import { keyRanges, StagedWatch } from './staged-watch.js';
+import { ROOMY } from '../../../sim/cluster/staged-cluster.ts';
+import { put } from '../../../sim/writing.ts';
+import { settledCluster } from './settled-cluster.ts';
+import { keyRanges, StagedWatch } from './staged-watch.ts';
 
 /** A watch without changes also advances within this time. */
 const DELIVERY_MS = 2000;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { TraceHash } from '../../../sim/ports/trace-hash.js';
-import { checkHistory, HistoryViolation } from '../../../sim/cluster/check-history.js';
-import { ClientHistory } from '../../../sim/cluster/client-history.js';
-import { Reached } from '../../../sim/cluster/reached.js';
-import { drawSwarm, withTransactions } from '../../../sim/cluster/swarm.js';
-import { TOY_BUGS, ToyCluster, type ToyBug } from './toy-cluster.js';
-import { Workload } from '../../../sim/cluster/workload.js';
+import { Prng } from '../../../sim/prng.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { TraceHash } from '../../../sim/ports/trace-hash.ts';
+import { checkHistory, HistoryViolation } from '../../../sim/cluster/check-history.ts';
+import { ClientHistory } from '../../../sim/cluster/client-history.ts';
+import { Reached } from '../../../sim/cluster/reached.ts';
+import { drawSwarm, withTransactions } from '../../../sim/cluster/swarm.ts';
+import { TOY_BUGS, ToyCluster, type ToyBug } from './toy-cluster.ts';
+import { Workload } from '../../../sim/cluster/workload.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 30);
 const CALLS_PER_RUN = 300;

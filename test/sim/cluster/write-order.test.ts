@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runWriteOrder } from '../../../sim/cluster/failover/run-write-order.js';
-import { plantMutations } from '../../../src/base/mutations.js';
+import { runWriteOrder } from '../../../sim/cluster/failover/run-write-order.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 1);
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import type { MapRequest } from '../../../src/replication/cluster/members/requests.js';
-import { zonesApply } from '../../../src/replication/cluster/members/zones.js';
-import type { Group } from '../../../src/replication/groups/group.js';
-import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { linksOf, zoneOf, type ZoneLayout } from '../../../sim/cluster/zones/zone-layout.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import type { MapRequest } from '../../../src/replication/cluster/members/requests.ts';
+import { zonesApply } from '../../../src/replication/cluster/members/zones.ts';
+import type { Group } from '../../../src/replication/groups/group.ts';
+import { decodeConfiguration } from '../../../src/replication/raft/configuration-codec.ts';
+import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import { linksOf, zoneOf, type ZoneLayout } from '../../../sim/cluster/zones/zone-layout.ts';
 
 const GROUPS = 4;
 const SETTLE_MS = 30_000;

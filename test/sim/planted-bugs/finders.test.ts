@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MUTATIONS, type Mutation } from '../../../src/base/mutations.js';
-import { findersOf, readTests } from './finders.js';
+import { MUTATIONS, type Mutation } from '../../../src/base/mutations.ts';
+import { findersOf, readTests } from './finders.ts';
 
 const BUGS = Object.keys(MUTATIONS) as Mutation[];
 

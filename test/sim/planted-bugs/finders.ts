@@ -3,8 +3,8 @@
 // `npm run sim:bugs` runs a second time with the bug.
 import fs from 'node:fs';
 import path from 'node:path';
-import type { Mutation } from '../../../src/base/mutations.js';
-import { projectRoot } from '../../tidy/source-tree.js';
+import type { Mutation } from '../../../src/base/mutations.ts';
+import { projectRoot } from '../../tidy/source-tree.ts';
 
 /** For each bug, a unique part of the title of an ordinary test that fails with the bug. */
 const FAILING_TESTS: Readonly<Partial<Record<Mutation, string>>> = {

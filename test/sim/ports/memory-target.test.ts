@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
+import { Prng } from '../../../sim/prng.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.ts';
 
 const BYTES = Buffer.from('x');
 

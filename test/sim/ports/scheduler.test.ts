@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
+import { Prng } from '../../../sim/prng.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
 
 /** Runs actors that sleep, settle promises and defer. Returns the order in which they ran. */
 async function trace(seed: number): Promise<string[]> {

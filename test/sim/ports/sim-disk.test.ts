@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { makeDirectoryDurablySync, readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
-import { DiskError } from '../../../src/ports/disk.js';
-import { PowerLoss } from '../../../sim/ports/power-loss.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { isMutation, SimDisk, type DiskOperation } from '../../../sim/ports/sim-disk.js';
+import { Prng } from '../../../sim/prng.ts';
+import { makeDirectoryDurablySync, readFileSync, writeNewFileSync } from '../../../src/ports/file-io.ts';
+import { DiskError } from '../../../src/ports/disk.ts';
+import { PowerLoss } from '../../../sim/ports/power-loss.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { isMutation, SimDisk, type DiskOperation } from '../../../sim/ports/sim-disk.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 200);
 

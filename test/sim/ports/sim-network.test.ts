@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { NetworkError, type Connection } from '../../../src/ports/network.js';
-import { drawDelayMs, uniform, type Delay } from '../../../sim/ports/delay.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimNetwork, type SimNetworkOptions } from '../../../sim/ports/sim-network.js';
-import { TraceHash } from '../../../sim/ports/trace-hash.js';
+import { Prng } from '../../../sim/prng.ts';
+import { NetworkError, type Connection } from '../../../src/ports/network.ts';
+import { drawDelayMs, uniform, type Delay } from '../../../sim/ports/delay.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimNetwork, type SimNetworkOptions } from '../../../sim/ports/sim-network.ts';
+import { TraceHash } from '../../../sim/ports/trace-hash.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 15);
 const PORT = 9091;

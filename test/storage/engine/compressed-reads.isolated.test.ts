@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { reduceScan } from '../../../src/database/reads/pool/scan-job.js';
-import type { Reduction } from '../../../src/database/reads/pool/reductions.js';
-import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { documentRecord, lines } from '../lsm/table/documents.js';
-import { bytesOf, newDisk, openHarness, readAt, write } from './engine-harness.js';
-import { InlineBlockReader } from './inline-block-reader.js';
+import { Prng } from '../../../sim/prng.ts';
+import { reduceScan } from '../../../src/database/reads/pool/scan-job.ts';
+import type { Reduction } from '../../../src/database/reads/pool/reductions.ts';
+import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { documentRecord, lines } from '../lsm/table/documents.ts';
+import { bytesOf, newDisk, openHarness, readAt, write } from './engine-harness.ts';
+import { InlineBlockReader } from './inline-block-reader.ts';
 
 const KEYS = Array.from({ length: 30 }, (_, i) => bytesOf(`doc:${100 + i}`));
 const REVISIONS = [5, 6];

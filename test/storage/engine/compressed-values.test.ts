@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { NO_DIRECTORY_KEYS } from '../../../src/encoding/codec/keyring.js';
-import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.js';
-import { isCompressedRecord } from '../../../src/storage/lsm/table/compressed-values.js';
-import { COMPRESSION_LZ4, COMPRESSION_VALUES } from '../../../src/storage/lsm/table/format.js';
-import { DataBlockEncoder } from '../../../src/storage/lsm/table/data-block-encoder.js';
-import { documentRecord, lines } from '../lsm/table/documents.js';
-import { bytesOf, newDisk, openHarness, readAt, write, type Harness } from './engine-harness.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { NO_DIRECTORY_KEYS } from '../../../src/encoding/codec/keyring.ts';
+import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.ts';
+import { isCompressedRecord } from '../../../src/storage/lsm/table/compressed-values.ts';
+import { COMPRESSION_LZ4, COMPRESSION_VALUES } from '../../../src/storage/lsm/table/format.ts';
+import { DataBlockEncoder } from '../../../src/storage/lsm/table/data-block-encoder.ts';
+import { documentRecord, lines } from '../lsm/table/documents.ts';
+import { bytesOf, newDisk, openHarness, readAt, write, type Harness } from './engine-harness.ts';
 
 const OPTIONS = { memtableSizeBytes: 1 << 20, targetTableSizeBytes: 200_000, automaticCompaction: false };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write, type Harness } from './engine-harness.js';
-import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write, type Harness } from './engine-harness.ts';
+import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.ts';
 
 const KEYS = Array.from({ length: 200 }, (_, i) => bytesOf(`key${i}`));
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { Clock } from '../../../src/ports/clock.js';
-import { bytesOf, HastyClock, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.js';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { bytesOf, HastyClock, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.ts';
 
 async function open(clock: Clock = new StandingClock()) {
   const level0 = { compactionTables: 2, slowTables: 4 };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { DiskSpace, type LogUsage, type TreeUsage } from '../../../src/storage/space/disk-space.js';
-import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write, type Harness } from './engine-harness.js';
+import { Prng } from '../../../sim/prng.ts';
+import { DiskSpace, type LogUsage, type TreeUsage } from '../../../src/storage/space/disk-space.ts';
+import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write, type Harness } from './engine-harness.ts';
 
 const KIB = 1024;
 const KEYS = 40;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { BYTES_PER_SYNC } from '../../../src/storage/engine/jobs/table-writer.js';
-import { bytesOf, newDisk, openHarness, StandingClock, write, type Harness } from './engine-harness.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { BYTES_PER_SYNC } from '../../../src/storage/engine/jobs/table-writer.ts';
+import { bytesOf, newDisk, openHarness, StandingClock, write, type Harness } from './engine-harness.ts';
 
 const RECORD_BYTES = 16 * 1024;
 

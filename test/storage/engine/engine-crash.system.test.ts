@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { isMutation } from '../../../sim/ports/sim-disk.js';
-import { newDisk } from './engine-harness.js';
-import { ModelWorld } from './model-world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { isMutation } from '../../../sim/ports/sim-disk.ts';
+import { newDisk } from './engine-harness.ts';
+import { ModelWorld } from './model-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
 const GROUPS = 2;

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionFailure } from '../../../src/base/assert.js';
-import { CairnError, CorruptionError } from '../../../src/base/errors.js';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { Prng } from '../../../sim/prng.js';
-import { SILENT_LOGGER, type LogFields } from '../../../src/base/logger.js';
-import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { parseTableName } from '../../../src/storage/engine/tree/table-name.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { FOOTER_BYTES } from '../../../src/storage/lsm/table/format.js';
-import { metaRanges } from '../../../src/storage/lsm/table/table-meta.js';
-import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.js';
-import { bytesOf, DIRECTORY, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.js';
+import { AssertionFailure } from '../../../src/base/assert.ts';
+import { CairnError, CorruptionError } from '../../../src/base/errors.ts';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { SILENT_LOGGER, type LogFields } from '../../../src/base/logger.ts';
+import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { parseTableName } from '../../../src/storage/engine/tree/table-name.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { FOOTER_BYTES } from '../../../src/storage/lsm/table/format.ts';
+import { metaRanges } from '../../../src/storage/lsm/table/table-meta.ts';
+import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.ts';
+import { bytesOf, DIRECTORY, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.ts';
 
 const TABLES = `${DIRECTORY}/tables`;
 

@@ -1,17 +1,17 @@
-import { CheckedBlockCache } from '../../../sim/checkers/checked-block-cache.js';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Revision } from '../../../src/base/times.js';
-import type { CapturedState, EngineOptions } from '../../../src/storage/engine/engine-options.js';
-import { Engine } from '../../../src/storage/engine/engine.js';
-import { createEngineJobs, type EngineJobs } from '../../../src/storage/engine/jobs/jobs.js';
-import { isAbsentAt } from '../../../src/storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import type { Clock, Timer } from '../../../src/ports/clock.js';
-import type { SyncDisk } from '../../../src/ports/disk.js';
-import type { Executor, JobPriority } from '../../../src/ports/executor.js';
-import { SimDisk } from '../../../sim/ports/sim-disk.js';
+import { CheckedBlockCache } from '../../../sim/checkers/checked-block-cache.ts';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Revision } from '../../../src/base/times.ts';
+import type { CapturedState, EngineOptions } from '../../../src/storage/engine/engine-options.ts';
+import { Engine } from '../../../src/storage/engine/engine.ts';
+import { createEngineJobs, type EngineJobs } from '../../../src/storage/engine/jobs/jobs.ts';
+import { isAbsentAt } from '../../../src/storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import type { Clock, Timer } from '../../../src/ports/clock.ts';
+import type { SyncDisk } from '../../../src/ports/disk.ts';
+import type { Executor, JobPriority } from '../../../src/ports/executor.ts';
+import { SimDisk } from '../../../sim/ports/sim-disk.ts';
 
 /**
  * Runs jobs in this thread, one at a time and in the order of their arrival, each in a microtask of

@@ -1,7 +1,7 @@
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { newDisk } from './engine-harness.js';
-import { ModelWorld } from './model-world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { newDisk } from './engine-harness.ts';
+import { ModelWorld } from './model-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 6);
 const STEPS = 1200;

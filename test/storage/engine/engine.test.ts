@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { ABSENT, BLOCKED, FOUND } from '../../../src/storage/engine/engine.js';
-import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { ABSENT, BLOCKED, FOUND } from '../../../src/storage/engine/engine.ts';
+import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.ts';
 
 function lookup(
   engine: { lookup: (...args: [number, Uint8Array, number, number, number, number]) => number },

@@ -1,7 +1,7 @@
-import { ReadLoop, type ReadLoopJob } from '../../../src/storage/engine/block-reader/read-loop.js';
-import { SharedSlots, WORD_ASLEEP } from '../../../src/storage/engine/block-reader/shared-slots.js';
-import type { BlockReaderThread } from '../../../src/ports/block-reader-thread.js';
-import type { SyncDisk } from '../../../src/ports/disk.js';
+import { ReadLoop, type ReadLoopJob } from '../../../src/storage/engine/block-reader/read-loop.ts';
+import { SharedSlots, WORD_ASLEEP } from '../../../src/storage/engine/block-reader/shared-slots.ts';
+import type { BlockReaderThread } from '../../../src/ports/block-reader-thread.ts';
+import type { SyncDisk } from '../../../src/ports/disk.ts';
 
 /** The reader's loop in this thread: it runs in a microtask after each wake-up. */
 export class InlineBlockReader implements BlockReaderThread {

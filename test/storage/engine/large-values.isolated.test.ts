@@ -1,10 +1,10 @@
-import { lz4OutputsOf } from '../../encoding/codec/lz4-outputs.js';
+import { lz4OutputsOf } from '../../encoding/codec/lz4-outputs.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.js';
-import { InlineBlockReader } from './inline-block-reader.js';
-import { InlinePageThreads } from './pages/inline-page-threads.js';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.ts';
+import { InlineBlockReader } from './inline-block-reader.ts';
+import { InlinePageThreads } from './pages/inline-page-threads.ts';
 
 const KEY = bytesOf('sparse');
 /** Its stored block is small enough for the block reader's thread. */

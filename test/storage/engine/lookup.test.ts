@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { Lookup } from '../../../src/storage/engine/lookup.js';
-import { LATEST, makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { TableReader } from '../../../src/storage/lsm/table/table-reader.js';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { Lookup } from '../../../src/storage/engine/lookup.ts';
+import { LATEST, makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { TableReader } from '../../../src/storage/lsm/table/table-reader.ts';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from './engine-harness.ts';
 
 test('a batch asks the filters of newer tables, but not those of the last level', async (t) => {
   const { engine } = await openHarness(newDisk());

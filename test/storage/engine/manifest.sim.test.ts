@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { Prng } from '../../../sim/prng.js';
-import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.js';
-import { Manifest } from '../../../src/storage/engine/manifest/manifest.js';
-import { applyEdit, type Version } from '../../../src/storage/lsm/version/version.js';
-import type { VersionEdit } from '../../../src/storage/lsm/version/version-edit.js';
-import { DiskError, type SyncDisk } from '../../../src/ports/disk.js';
-import { tableOf } from '../lsm/version/table-files.js';
-import { SimDisk } from '../../../sim/ports/sim-disk.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { readFileSync, writeNewFileSync } from '../../../src/ports/file-io.ts';
+import { Manifest } from '../../../src/storage/engine/manifest/manifest.ts';
+import { applyEdit, type Version } from '../../../src/storage/lsm/version/version.ts';
+import type { VersionEdit } from '../../../src/storage/lsm/version/version-edit.ts';
+import { DiskError, type SyncDisk } from '../../../src/ports/disk.ts';
+import { tableOf } from '../lsm/version/table-files.ts';
+import { SimDisk } from '../../../sim/ports/sim-disk.ts';
 
 const DIRECTORY = '/data';
 const MANIFEST = `${DIRECTORY}/MANIFEST-000001`;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.js';
-import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.ts';
+import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.ts';
 
 const MEMTABLE_BYTES = 1 << 20;
 const RECORD = putRecord('x'.repeat(2000));

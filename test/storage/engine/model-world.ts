@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
-import { compareBytes } from '../../../src/base/bytes.js';
-import { xxHash32 } from '../../../src/base/hash.js';
-import type { Prng } from '../../../sim/prng.js';
-import type { Revision } from '../../../src/base/times.js';
-import type { EngineOptions } from '../../../src/storage/engine/engine-options.js';
-import { ABSENT, BLOCKED, FOUND, type Engine } from '../../../src/storage/engine/engine.js';
-import { Lookup } from '../../../src/storage/engine/lookup.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/storage/lsm/record.js';
-import { makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { emptyGroupState, type GroupState } from '../../../src/storage/lsm/version/version-edit.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { openHarness, type Harness } from './engine-harness.js';
-import { InlineBlockReader } from './inline-block-reader.js';
+import { compareBytes } from '../../../src/base/bytes.ts';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import type { Prng } from '../../../sim/prng.ts';
+import type { Revision } from '../../../src/base/times.ts';
+import type { EngineOptions } from '../../../src/storage/engine/engine-options.ts';
+import { ABSENT, BLOCKED, FOUND, type Engine } from '../../../src/storage/engine/engine.ts';
+import { Lookup } from '../../../src/storage/engine/lookup.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/storage/lsm/record.ts';
+import { makeRowKey, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { emptyGroupState, type GroupState } from '../../../src/storage/lsm/version/version-edit.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { openHarness, type Harness } from './engine-harness.ts';
+import { InlineBlockReader } from './inline-block-reader.ts';
 
 interface LoggedWrite {
   readonly key: Uint8Array;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { BLOCKED } from '../../../src/storage/engine/engine.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, DIRECTORY, newDisk, openHarness, putRecord, readAt, write, type Harness } from './engine-harness.js';
-import { InlineBlockReader } from './inline-block-reader.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { BLOCKED } from '../../../src/storage/engine/engine.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, DIRECTORY, newDisk, openHarness, putRecord, readAt, write, type Harness } from './engine-harness.ts';
+import { InlineBlockReader } from './inline-block-reader.ts';
 
 const KEYS = Array.from({ length: 100 }, (_, i) => `key${String(i).padStart(3, '0')}`);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import type { TableMeta } from '../../../src/storage/lsm/table/table-meta.js';
-import { bytesOf, newDisk, openHarness, putRecord, write } from './engine-harness.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import type { TableMeta } from '../../../src/storage/lsm/table/table-meta.ts';
+import { bytesOf, newDisk, openHarness, putRecord, write } from './engine-harness.ts';
 
 const KEY = bytesOf('key');
 const SPACE = spaceOf(1, USER_DATA);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { RecordCopies } from '../../../src/storage/engine/record-copies.js';
+import { RecordCopies } from '../../../src/storage/engine/record-copies.ts';
 
 test('many reads of a large record in one turn share a copy, but never that of other bytes', () => {
   const copies = new RecordCopies({ defer: () => undefined });

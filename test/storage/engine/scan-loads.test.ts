@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { NodeScan } from '../../../src/database/reads/node-scan.js';
-import { collectItems } from '../../../src/database/reads/scan-items.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { Block } from '../../../src/storage/lsm/table/block.js';
-import { leadingGroup } from '../../replication/groups/leading-group.js';
-import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.js';
+import { NodeScan } from '../../../src/database/reads/node-scan.ts';
+import { collectItems } from '../../../src/database/reads/scan-items.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { Block } from '../../../src/storage/lsm/table/block.ts';
+import { leadingGroup } from '../../replication/groups/leading-group.ts';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.ts';
 
 const REPLICAS = Array.from({ length: 40 }, (_, i) => i + 1);
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Prng } from '../../../sim/prng.js';
-import { NodeScan, type NodeScanOptions } from '../../../src/database/reads/node-scan.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { seekLimits } from '../../../src/storage/engine/seek-memory.js';
-import { keysOf, orderKey, query, QueryWorld } from '../../database/queries/query-world.js';
-import { leadingGroup } from '../../replication/groups/leading-group.js';
-import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.js';
+import { Prng } from '../../../sim/prng.ts';
+import { NodeScan, type NodeScanOptions } from '../../../src/database/reads/node-scan.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { seekLimits } from '../../../src/storage/engine/seek-memory.ts';
+import { keysOf, orderKey, query, QueryWorld } from '../../database/queries/query-world.ts';
+import { leadingGroup } from '../../replication/groups/leading-group.ts';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.ts';
 
 const REPLICAS = Array.from({ length: 16 }, (_, i) => i + 1);
 const LARGE_BYTES = 70_000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.js';
-import { attachSharedScan } from '../../../src/storage/engine/shared-scan.js';
-import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, openHarness, putRecord, write, type Harness } from './engine-harness.js';
+import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.ts';
+import { attachSharedScan } from '../../../src/storage/engine/shared-scan.ts';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, openHarness, putRecord, write, type Harness } from './engine-harness.ts';
 
 const KEYS = 3000;
 const REPLICAS = 3;

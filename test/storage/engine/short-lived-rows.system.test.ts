@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Revision } from '../../../src/base/times.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { isTombstone, TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, TRANSACTIONS } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness, putRecord, write } from './engine-harness.js';
-import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Revision } from '../../../src/base/times.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { isTombstone, TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, TRANSACTIONS } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness, putRecord, write } from './engine-harness.ts';
+import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.ts';
 
 const SEEDS = 20;
 const STEPS = 400;

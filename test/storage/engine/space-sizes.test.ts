@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { xxHash32 } from '../../../src/base/hash.js';
-import { liveBytesBySpace } from '../../../src/storage/engine/space-sizes.js';
-import { Memtable } from '../../../src/storage/lsm/memtable/memtable.js';
-import { SPACE_BYTES } from '../../../src/storage/lsm/row-key.js';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import { liveBytesBySpace } from '../../../src/storage/engine/space-sizes.ts';
+import { Memtable } from '../../../src/storage/lsm/memtable/memtable.ts';
+import { SPACE_BYTES } from '../../../src/storage/lsm/row-key.ts';
 
 test('a sample of a memtable gives the size of the newest values in each space', () => {
   const memtable = Memtable.create(32 << 20);

@@ -1,10 +1,10 @@
 import type { TestContext } from 'node:test';
-import type { Revision } from '../../../src/base/times.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { BlockEncoder } from '../../../src/storage/lsm/table/block-codec.js';
-import { IndexPrefixes } from '../../../src/storage/lsm/table/index-prefixes.js';
-import { KeyPrefixes, MAX_PREFIX_DEPTH } from '../../../src/storage/lsm/table/key-prefixes.js';
-import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
+import type { Revision } from '../../../src/base/times.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { BlockEncoder } from '../../../src/storage/lsm/table/block-codec.ts';
+import { IndexPrefixes } from '../../../src/storage/lsm/table/index-prefixes.ts';
+import { KeyPrefixes, MAX_PREFIX_DEPTH } from '../../../src/storage/lsm/table/key-prefixes.ts';
+import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.ts';
 
 /** Writes a table as release 0.2.0 does: without prefixes in its filter, and without the properties 13 and 14. */
 export async function flushOldTable({ mock }: TestContext, engine: Engine): Promise<void> {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../src/base/mutations.js';
-import { Prng } from '../../../sim/prng.js';
-import type { Revision } from '../../../src/base/times.js';
-import type { Engine } from '../../../src/storage/engine/engine.js';
-import { TombstoneRuns } from '../../../src/storage/engine/tombstone-runs/tombstone-runs.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness, putRecord, write, type Harness } from './engine-harness.js';
-import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.js';
+import { plantMutations } from '../../../src/base/mutations.ts';
+import { Prng } from '../../../sim/prng.ts';
+import type { Revision } from '../../../src/base/times.ts';
+import type { Engine } from '../../../src/storage/engine/engine.ts';
+import { TombstoneRuns } from '../../../src/storage/engine/tombstone-runs/tombstone-runs.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness, putRecord, write, type Harness } from './engine-harness.ts';
+import { addChunks, readChunks, stateOf } from './snapshot/transfer-harness.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 4);
 const KEYS = 90;

@@ -1,12 +1,12 @@
 // An interrupted copy leaves a file that is shorter than its original. FORMAT.md: "A segment that was cut short".
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cutFile, newestSegment } from '../../../sim/cluster/faults/forgetful-disk.js';
-import { isMutation, type SimDisk } from '../../../sim/ports/sim-disk.js';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { fileSizeSync } from '../../../src/ports/file-io.js';
-import { finishSegmentHeader, readSegmentHeader, recordSegment } from '../../../src/storage/log/format.js';
-import type { LogOptions } from '../../../src/storage/log/log-options.js';
+import { cutFile, newestSegment } from '../../../sim/cluster/faults/forgetful-disk.ts';
+import { isMutation, type SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { fileSizeSync } from '../../../src/ports/file-io.ts';
+import { finishSegmentHeader, readSegmentHeader, recordSegment } from '../../../src/storage/log/format.ts';
+import type { LogOptions } from '../../../src/storage/log/log-options.ts';
 import {
   append,
   fillDisk,
@@ -18,7 +18,7 @@ import {
   upTo,
   World,
   writeFile,
-} from './harness.js';
+} from './harness.ts';
 
 /** With this payload, a record takes two sectors. */
 const ENTRY_BYTES = 600;

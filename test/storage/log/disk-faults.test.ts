@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { writeNewFileSync } from '../../../src/ports/file-io.js';
-import { DiskSpace } from '../../../src/storage/space/disk-space.js';
-import { DiskError } from '../../../src/ports/disk.js';
-import { append, DIRECTORY, indexes, type Life, World } from './harness.js';
+import { writeNewFileSync } from '../../../src/ports/file-io.ts';
+import { DiskSpace } from '../../../src/storage/space/disk-space.ts';
+import { DiskError } from '../../../src/ports/disk.ts';
+import { append, DIRECTORY, indexes, type Life, World } from './harness.ts';
 
 const MIB = 1024 * 1024;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Prng } from '../../../sim/prng.js';
-import type { LoggedEntry } from '../../../src/storage/log/entry-reader.js';
-import { FIRST_RECORD_OFFSET, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.js';
-import { append, World, type Life } from './harness.js';
+import { Prng } from '../../../sim/prng.ts';
+import type { LoggedEntry } from '../../../src/storage/log/entry-reader.ts';
+import { FIRST_RECORD_OFFSET, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.ts';
+import { append, World, type Life } from './harness.ts';
 
 const MANY = 1 << 20;
 

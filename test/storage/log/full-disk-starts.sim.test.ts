@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PowerLoss } from '../../../sim/ports/power-loss.js';
-import { isMutation } from '../../../sim/ports/sim-disk.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
-import { Ballast } from '../../../src/storage/space/ballast.js';
-import { DiskSpace } from '../../../src/storage/space/disk-space.js';
-import { append, fillDisk, indexes, keyPlanOf, type Life, testSeeds, upTo, World } from './harness.js';
+import { PowerLoss } from '../../../sim/ports/power-loss.ts';
+import { isMutation } from '../../../sim/ports/sim-disk.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { Ballast } from '../../../src/storage/space/ballast.ts';
+import { DiskSpace } from '../../../src/storage/space/disk-space.ts';
+import { append, fillDisk, indexes, keyPlanOf, type Life, testSeeds, upTo, World } from './harness.ts';
 
 const SIZES = { segmentBytes: 128 * 1024, ringBytes: 128 * 1024 };
 

@@ -1,15 +1,15 @@
-import { Prng } from '../../../sim/prng.js';
-import { type DirectoryKeys, Keyring } from '../../../src/encoding/codec/keyring.js';
-import { Log } from '../../../src/storage/log/log.js';
-import type { LogOptions } from '../../../src/storage/log/log-options.js';
-import type { LogRecoverySink } from '../../../src/storage/log/recovery.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { directoryKeys, testKey } from '../../encoding/codec/test-keys.js';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { SimDisk, type SimDiskOptions } from '../../../sim/ports/sim-disk.js';
-import { SimLogWriter } from '../../../sim/ports/sim-log-writer.js';
-import { SimRandom } from '../../../sim/ports/sim-random.js';
+import { Prng } from '../../../sim/prng.ts';
+import { type DirectoryKeys, Keyring } from '../../../src/encoding/codec/keyring.ts';
+import { Log } from '../../../src/storage/log/log.ts';
+import type { LogOptions } from '../../../src/storage/log/log-options.ts';
+import type { LogRecoverySink } from '../../../src/storage/log/recovery.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { directoryKeys, testKey } from '../../encoding/codec/test-keys.ts';
+import { Scheduler } from '../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { SimDisk, type SimDiskOptions } from '../../../sim/ports/sim-disk.ts';
+import { SimLogWriter } from '../../../sim/ports/sim-log-writer.ts';
+import { SimRandom } from '../../../sim/ports/sim-random.ts';
 
 export const DIRECTORY = '/data/log';
 

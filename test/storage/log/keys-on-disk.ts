@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { type KeyId, keyIdText, PLAIN, readKeyId } from '../../../src/base/key-id.js';
-import type { Prng } from '../../../sim/prng.js';
-import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.js';
-import type { Log } from '../../../src/storage/log/log.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { KEYS, readFile } from './harness.js';
+import { type KeyId, keyIdText, PLAIN, readKeyId } from '../../../src/base/key-id.ts';
+import type { Prng } from '../../../sim/prng.ts';
+import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.ts';
+import type { Log } from '../../../src/storage/log/log.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { KEYS, readFile } from './harness.ts';
 
 /** Payloads carry it, so that plain bytes can be found. */
 export const MARK = Buffer.from('a user wrote this');

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { readUint32, writeUint32 } from '../../../src/base/bytes.js';
-import { PowerLoss } from '../../../sim/ports/power-loss.js';
-import { keyPlanOf, type Life, testSeeds, World } from './harness.js';
-import { assertKeysAreKnown, MARK } from './keys-on-disk.js';
+import { Prng } from '../../../sim/prng.ts';
+import { readUint32, writeUint32 } from '../../../src/base/bytes.ts';
+import { PowerLoss } from '../../../sim/ports/power-loss.ts';
+import { keyPlanOf, type Life, testSeeds, World } from './harness.ts';
+import { assertKeysAreKnown, MARK } from './keys-on-disk.ts';
 
 const REPLICAS = 4;
 

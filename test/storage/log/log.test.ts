@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { holdsUnlike } from '../../base/holds-unlike.js';
-import { append, DIRECTORY, indexes, World } from './harness.js';
+import { holdsUnlike } from '../../base/holds-unlike.ts';
+import { append, DIRECTORY, indexes, World } from './harness.ts';
 
 test('nothing is called durable before it is on the disk', async () => {
   const world = new World(1);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError, CorruptionError } from '../../../src/base/errors.js';
-import { writeUint32 } from '../../../src/base/bytes.js';
+import { CairnError, CorruptionError } from '../../../src/base/errors.ts';
+import { writeUint32 } from '../../../src/base/bytes.ts';
 import {
   checksumSeed,
   finishRecord,
@@ -9,11 +9,11 @@ import {
   RECORD_MAGIC,
   recordBodyBytes,
   writeLogRecordHeader,
-} from '../../../src/storage/log/format.js';
-import { type LogRecoverySink, recoverSegments } from '../../../src/storage/log/recovery.js';
-import { DiskError } from '../../../src/ports/disk.js';
-import type { SimDisk } from '../../../sim/ports/sim-disk.js';
-import { append, DIRECTORY, indexes, KEYRING, readFile, World, writeFile } from './harness.js';
+} from '../../../src/storage/log/format.ts';
+import { type LogRecoverySink, recoverSegments } from '../../../src/storage/log/recovery.ts';
+import { DiskError } from '../../../src/ports/disk.ts';
+import type { SimDisk } from '../../../sim/ports/sim-disk.ts';
+import { append, DIRECTORY, indexes, KEYRING, readFile, World, writeFile } from './harness.ts';
 
 const SEGMENT_1 = `${DIRECTORY}/000001.log`;
 const SEGMENT_2 = `${DIRECTORY}/000002.log`;

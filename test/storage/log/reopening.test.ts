@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { segmentPath } from '../../../src/storage/log/file-names.js';
-import { append, DIRECTORY, indexes, readFile, testSeeds, World, writeFile } from './harness.js';
+import { segmentPath } from '../../../src/storage/log/file-names.ts';
+import { append, DIRECTORY, indexes, readFile, testSeeds, World, writeFile } from './harness.ts';
 
 test('a segment that ends early loses no durable entry in a crash', async () => {
   for (const seed of testSeeds(20)) {

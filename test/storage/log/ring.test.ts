@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { LogRing } from '../../../src/storage/log/ring.js';
-import { CONTROL_BYTES, ControlArea, WORD_DURABLE } from '../../../src/storage/log/shared-area.js';
+import { LogRing } from '../../../src/storage/log/ring.ts';
+import { CONTROL_BYTES, ControlArea, WORD_DURABLE } from '../../../src/storage/log/shared-area.ts';
 
 const RING_BYTES = 64 * 1024;
 const URGENT_BYTES = 4096;

@@ -1,10 +1,10 @@
 // Recovery finds the used part of the last segment through a window of 256 KiB, and reads only that part into memory.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CorruptionError } from '../../../src/base/errors.js';
-import { RECORD_ALIGNMENT_BYTES, recordBodyBytes, recordSegment } from '../../../src/storage/log/format.js';
-import { recoverSegments } from '../../../src/storage/log/recovery.js';
-import { append, DIRECTORY, KEYRING, readFile, upTo, World, type KeyPlan } from './harness.js';
+import { CorruptionError } from '../../../src/base/errors.ts';
+import { RECORD_ALIGNMENT_BYTES, recordBodyBytes, recordSegment } from '../../../src/storage/log/format.ts';
+import { recoverSegments } from '../../../src/storage/log/recovery.ts';
+import { append, DIRECTORY, KEYRING, readFile, upTo, World, type KeyPlan } from './harness.ts';
 
 const WINDOW_BYTES = 256 << 10;
 const SEGMENT_BYTES = 8 * WINDOW_BYTES;

@@ -3,17 +3,17 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Log } from '../../../src/storage/log/log.js';
-import type { LogOptions } from '../../../src/storage/log/log-options.js';
-import { LogThreadWriter } from '../../../src/platform/threads/log-thread-writer.js';
-import { NodeClock } from '../../../src/platform/node-clock.js';
-import { NodeDisk } from '../../../src/platform/disk/node-disk.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import type { Disk } from '../../../src/ports/disk.js';
-import type { LogWriter } from '../../../src/ports/log-writer.js';
-import { directoryKeys } from '../../encoding/codec/test-keys.js';
-import { SimClock } from '../../../sim/ports/sim-clock.js';
-import { append, DIRECTORY, KEYS, World } from './harness.js';
+import { Log } from '../../../src/storage/log/log.ts';
+import type { LogOptions } from '../../../src/storage/log/log-options.ts';
+import { LogThreadWriter } from '../../../src/platform/threads/log-thread-writer.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { NodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import type { Disk } from '../../../src/ports/disk.ts';
+import type { LogWriter } from '../../../src/ports/log-writer.ts';
+import { directoryKeys } from '../../encoding/codec/test-keys.ts';
+import { SimClock } from '../../../sim/ports/sim-clock.ts';
+import { append, DIRECTORY, KEYS, World } from './harness.ts';
 
 /**
  * A place for a log and the means to run it: the same tests run on the thread and on its simulated

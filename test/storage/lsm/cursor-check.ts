@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { ArrayOracle, entryAt, invoke, type Call, type Entry } from './table-fixtures.js';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { ArrayOracle, entryAt, invoke, type Call, type Entry } from './table-fixtures.ts';
 
 /**
  * Runs `script` on the cursor and on an array of the expected entries. Each time the cursor lacks a

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KeyBuffer } from '../../../src/storage/lsm/key-buffer.js';
+import { KeyBuffer } from '../../../src/storage/lsm/key-buffer.ts';
 
 test('a key buffer keeps a copy of short and long keys in turn', () => {
   const buffer = new KeyBuffer();

@@ -1,22 +1,22 @@
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../src/base/bytes.js';
-import { xxHash32 } from '../../../src/base/hash.js';
-import type { Revision } from '../../../src/base/times.js';
-import { Keyring } from '../../../src/encoding/codec/keyring.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import { makeRowKey, SPACE_BYTES } from '../../../src/storage/lsm/row-key.js';
-import type { TableEncryption } from '../../../src/storage/lsm/table/block-codec.js';
-import { Block, type ReadKind } from '../../../src/storage/lsm/table/block.js';
-import { directoryOf } from '../../../src/storage/lsm/table/block-directory.js';
-import { TableBuilder, type FinishedTable, type TableOptions } from '../../../src/storage/lsm/table/table-builder.js';
-import { parseTableMeta } from '../../../src/storage/lsm/table/table-meta.js';
+import { compareBytes } from '../../../src/base/bytes.ts';
+import { xxHash32 } from '../../../src/base/hash.ts';
+import type { Revision } from '../../../src/base/times.ts';
+import { Keyring } from '../../../src/encoding/codec/keyring.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import { makeRowKey, SPACE_BYTES } from '../../../src/storage/lsm/row-key.ts';
+import type { TableEncryption } from '../../../src/storage/lsm/table/block-codec.ts';
+import { Block, type ReadKind } from '../../../src/storage/lsm/table/block.ts';
+import { directoryOf } from '../../../src/storage/lsm/table/block-directory.ts';
+import { TableBuilder, type FinishedTable, type TableOptions } from '../../../src/storage/lsm/table/table-builder.ts';
+import { parseTableMeta } from '../../../src/storage/lsm/table/table-meta.ts';
 import {
   readBlock,
   ABSENT,
   TableReader,
   type BlockReceiver,
   type BlockSource,
-} from '../../../src/storage/lsm/table/table-reader.js';
+} from '../../../src/storage/lsm/table/table-reader.ts';
 
 export const RUNS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 60);
 

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../src/base/bytes.js';
-import { records, revisions, sortEntries, type Entry } from './table-fixtures.js';
+import { compareBytes } from '../../../src/base/bytes.ts';
+import { records, revisions, sortEntries, type Entry } from './table-fixtures.ts';
 
 export interface Bounds {
   readonly startKey: Uint8Array;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
-import { NodeDisk } from '../../../src/platform/disk/node-disk.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import { Ballast } from '../../../src/storage/space/ballast.js';
-import { DiskSpace } from '../../../src/storage/space/disk-space.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { NodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import { Ballast } from '../../../src/storage/space/ballast.ts';
+import { DiskSpace } from '../../../src/storage/space/disk-space.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 test('Rule full-disks-can-be-emptied: the ballast neither overwrites nor hands out a file with another hard link', async (t) => {
   const dataDir = temporaryDirectory(t);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
-import { addKey, joinChunks } from '../../../src/streams/backup/write/backup-chunks.js';
-import { compareBytes } from '../../../src/base/bytes.js';
-import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import type { BackupChunk } from '../../../src/database/reads/backup-chunks/chunk-rpc.js';
+import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.ts';
+import { addKey, joinChunks } from '../../../src/streams/backup/write/backup-chunks.ts';
+import { compareBytes } from '../../../src/base/bytes.ts';
+import type { Cursor } from '../../../src/storage/lsm/cursor.ts';
+import type { BackupChunk } from '../../../src/database/reads/backup-chunks/chunk-rpc.ts';
 
 /** What a node answers that has these keys: at least one from `start` on, and up to `most`. */
 function chunkOf(own: readonly Buffer[], start: Uint8Array, most: number): BackupChunk {

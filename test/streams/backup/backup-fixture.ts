@@ -9,10 +9,10 @@ import {
   partName,
   settingsName,
   completeName,
-} from '../../../src/streams/backup/format/names.js';
-import { GzipCompressor } from '../../../src/platform/backup/compressor.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
-import { MemoryTarget } from '../../../sim/ports/memory-target.js';
+} from '../../../src/streams/backup/format/names.ts';
+import { GzipCompressor } from '../../../src/platform/backup/compressor.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
+import { MemoryTarget } from '../../../sim/ports/memory-target.ts';
 
 /** A backup in memory, with functions that write its files by hand. */
 export class MemoryBackup extends MemoryTarget {

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { EncryptedTarget, PIECE_BYTES } from '../../../src/streams/backup/encrypted-target.js';
-import { LEASE, MARKER } from '../../../src/streams/backup/format/names.js';
-import { claim, ownerIn, refuseOtherFiles } from '../../../src/streams/backup/ownership.js';
-import { SettingsCopier } from '../../../src/streams/backup/write/settings-copier.js';
-import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
-import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
-import { NodeRandom } from '../../../src/platform/node-random.js';
-import type { Clock } from '../../../src/ports/clock.js';
-import { testKey } from '../../encoding/codec/test-keys.js';
-import { MemoryTarget } from '../../../sim/ports/memory-target.js';
+import { EncryptedTarget, PIECE_BYTES } from '../../../src/streams/backup/encrypted-target.ts';
+import { LEASE, MARKER } from '../../../src/streams/backup/format/names.ts';
+import { claim, ownerIn, refuseOtherFiles } from '../../../src/streams/backup/ownership.ts';
+import { SettingsCopier } from '../../../src/streams/backup/write/settings-copier.ts';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.ts';
+import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.ts';
+import { NodeRandom } from '../../../src/platform/node-random.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import { testKey } from '../../encoding/codec/test-keys.ts';
+import { MemoryTarget } from '../../../sim/ports/memory-target.ts';
 
 const KEY = testKey(1);
 const OWNER = { clusterId: 'c1', id: 'b1', keyId: KEY.id };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { fileEntries } from '../../../src/console/transfer/file-entries.js';
-import { fileText } from '../../../src/console/transfer/file-text.js';
-import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
-import { writeItemLines } from '../../../src/encoding/codec/items/item-line.js';
-import { parseLine, type LinePut, type OperationLine } from '../../../src/streams/backup/format/line-reader.js';
+import { fileEntries } from '../../../src/console/transfer/file-entries.ts';
+import { fileText } from '../../../src/console/transfer/file-text.ts';
+import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.ts';
+import { writeItemLines } from '../../../src/encoding/codec/items/item-line.ts';
+import { parseLine, type LinePut, type OperationLine } from '../../../src/streams/backup/format/line-reader.ts';
 
 const SPACE = fc.oneof(
   fc.string({ unit: fc.constantFrom(' ', '\t', '\n', '\r'), maxLength: 4 }),

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { Prng } from '../../../sim/prng.js';
-import { readMorsel } from '../../../src/database/reads/table-reads.js';
-import { joinChunks } from '../../../src/streams/backup/write/backup-chunks.js';
-import { sleep } from '../../../src/ports/backoff.js';
-import type { JobMap } from '../../../src/ports/executor.js';
-import { SimNode } from '../../server/node/sim-node.js';
-import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
-import { MemoryTarget } from '../../../sim/ports/memory-target.js';
-import { SimExecutor } from '../../../sim/ports/sim-executor.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
+import { Prng } from '../../../sim/prng.ts';
+import { readMorsel } from '../../../src/database/reads/table-reads.ts';
+import { joinChunks } from '../../../src/streams/backup/write/backup-chunks.ts';
+import { sleep } from '../../../src/ports/backoff.ts';
+import type { JobMap } from '../../../src/ports/executor.ts';
+import { SimNode } from '../../server/node/sim-node.ts';
+import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget } from '../../../sim/ports/memory-target.ts';
+import { SimExecutor } from '../../../sim/ports/sim-executor.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
 
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 };
 const PART_BYTES = 1000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { continuationOf, findInterruption } from '../../../src/streams/backup/write/interrupted-full-backup.js';
-import { partName, type FullBackup } from '../../../src/streams/backup/format/names.js';
-import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { compressor, MemoryBackup, put } from './backup-fixture.js';
+import { continuationOf, findInterruption } from '../../../src/streams/backup/write/interrupted-full-backup.ts';
+import { partName, type FullBackup } from '../../../src/streams/backup/format/names.ts';
+import { REVISIONS_PER_MS } from '../../../src/base/times.ts';
+import { compressor, MemoryBackup, put } from './backup-fixture.ts';
 
 test('a full backup goes on behind its last key, but only with what is newer than its parts', async () => {
   const target = new MemoryBackup();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { KeyRevisions } from '../../../src/streams/backup/restore/key-revisions.js';
+import { Prng } from '../../../sim/prng.ts';
+import { KeyRevisions } from '../../../src/streams/backup/restore/key-revisions.ts';
 
 test('the table agrees with a Map while it grows, loses its highest keys and is cleared', () => {
   const prng = new Prng(1);

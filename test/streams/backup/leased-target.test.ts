@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { changesName } from '../../../src/streams/backup/format/names.js';
-import { LeasedTarget } from '../../../src/streams/backup/write/leased-target.js';
-import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.js';
-import { isOurs, nextLease, type BackupWriters } from '../../../src/streams/backup/write/writers.js';
-import { Prng } from '../../../sim/prng.js';
-import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
+import { changesName } from '../../../src/streams/backup/format/names.ts';
+import { LeasedTarget } from '../../../src/streams/backup/write/leased-target.ts';
+import { DEFAULT_TUNING } from '../../../src/streams/backup/write/tuning.ts';
+import { isOurs, nextLease, type BackupWriters } from '../../../src/streams/backup/write/writers.ts';
+import { Prng } from '../../../sim/prng.ts';
+import { MemoryTarget, type TargetFault } from '../../../sim/ports/memory-target.ts';
+import { SimMachine } from '../../../sim/sim-machine.ts';
 
 const SECOND = 1000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { parseAnyLine, parseLine } from '../../../src/streams/backup/format/line-reader.js';
-import { Prng } from '../../../sim/prng.js';
+import { parseAnyLine, parseLine } from '../../../src/streams/backup/format/line-reader.ts';
+import { Prng } from '../../../sim/prng.ts';
 
 const LINES = [
   '{"key":"user:1","value":{"a":[1,"x"],"revision":3},"revision":256252432740602}',

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { outdated, parseKeep } from '../../../src/streams/backup/write/retention.js';
-import { mergeable, mergeChanges } from '../../../src/streams/backup/write/merged-changes.js';
-import { changesName, changesOf, withoutParts, type ChangesFile } from '../../../src/streams/backup/format/names.js';
-import { PastState } from '../../../src/streams/backup/restore/past-state.js';
-import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
-import { REVISIONS_PER_MS, revisionToMs } from '../../../src/base/times.js';
-import { PromptClock } from '../../platform/backup/prompt-clock.js';
-import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
+import { outdated, parseKeep } from '../../../src/streams/backup/write/retention.ts';
+import { mergeable, mergeChanges } from '../../../src/streams/backup/write/merged-changes.ts';
+import { changesName, changesOf, withoutParts, type ChangesFile } from '../../../src/streams/backup/format/names.ts';
+import { PastState } from '../../../src/streams/backup/restore/past-state.ts';
+import { planRestore } from '../../../src/streams/backup/restore/restore-plan.ts';
+import { REVISIONS_PER_MS, revisionToMs } from '../../../src/base/times.ts';
+import { PromptClock } from '../../platform/backup/prompt-clock.ts';
+import { compressor, deletion, MemoryBackup, put } from './backup-fixture.ts';
 
 /** An hour of one millisecond. */
 const HOUR = REVISIONS_PER_MS;

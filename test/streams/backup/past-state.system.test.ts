@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { differences, type PresentKey } from '../../../src/streams/backup/restore/differences.js';
-import type { PastItem } from '../../../src/streams/backup/format/file-reader.js';
-import { PastState } from '../../../src/streams/backup/restore/past-state.js';
-import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
-import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.js';
-import { compressor, deletion, MemoryBackup, put } from './backup-fixture.js';
+import { differences, type PresentKey } from '../../../src/streams/backup/restore/differences.ts';
+import type { PastItem } from '../../../src/streams/backup/format/file-reader.ts';
+import { PastState } from '../../../src/streams/backup/restore/past-state.ts';
+import { planRestore } from '../../../src/streams/backup/restore/restore-plan.ts';
+import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.ts';
+import { compressor, deletion, MemoryBackup, put } from './backup-fixture.ts';
 
 const ALL: KeyRange = { startKey: Buffer.alloc(0), endKey: null };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withKeptOptions, type BackupOptions } from '../../../src/streams/backup/plan.js';
-import type { TargetSettings } from '../../../src/ports/backup-target.js';
+import { withKeptOptions, type BackupOptions } from '../../../src/streams/backup/plan.ts';
+import type { TargetSettings } from '../../../src/ports/backup-target.ts';
 
 const endpoint = 'http://store.example';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { completeName } from '../../../src/streams/backup/format/names.js';
-import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
-import { ownerOf } from '../../../src/streams/backup/ownership.js';
-import { MemoryBackup, put } from './backup-fixture.js';
+import { completeName } from '../../../src/streams/backup/format/names.ts';
+import { planRestore } from '../../../src/streams/backup/restore/restore-plan.ts';
+import { ownerOf } from '../../../src/streams/backup/ownership.ts';
+import { MemoryBackup, put } from './backup-fixture.ts';
 
 test('a plan has the newest complete full backup at or below the revision and the changes from there on', async () => {
   const target = new MemoryBackup()

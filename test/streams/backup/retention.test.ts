@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { outdated, parseKeep } from '../../../src/streams/backup/write/retention.js';
-import type { FullBackup, ChangesFile } from '../../../src/streams/backup/format/names.js';
-import { revisionAtMs } from '../../../src/base/times.js';
+import { outdated, parseKeep } from '../../../src/streams/backup/write/retention.ts';
+import type { FullBackup, ChangesFile } from '../../../src/streams/backup/format/names.ts';
+import { revisionAtMs } from '../../../src/base/times.ts';
 
 const NOW_MS = Date.parse('2026-06-30T12:00:00Z');
 const DAY_MS = 86_400_000;

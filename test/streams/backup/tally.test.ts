@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Tally } from '../../../src/streams/backup/restore/tally.js';
-import type { PastValue } from '../../../src/streams/backup/format/file-reader.js';
+import { Tally } from '../../../src/streams/backup/restore/tally.ts';
+import type { PastValue } from '../../../src/streams/backup/format/file-reader.ts';
 
 const NOW_MS = Date.parse('2026-11-22T12:00:00Z');
 

@@ -1,12 +1,12 @@
-import '../../platform/backup/no-aws.js';
+import '../../platform/backup/no-aws.ts';
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { TargetReach, type TargetReachOptions } from '../../../src/streams/backup/write/target-reach.js';
-import { AwsProfile } from '../../../src/platform/backup/aws-profile.js';
-import { openTarget } from '../../../src/platform/backup/open-target.js';
-import { temporaryDirectory } from '../../integration/data-directory.js';
+import { TargetReach, type TargetReachOptions } from '../../../src/streams/backup/write/target-reach.ts';
+import { AwsProfile } from '../../../src/platform/backup/aws-profile.ts';
+import { openTarget } from '../../../src/platform/backup/open-target.ts';
+import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 const CONFIG = `[default] # ours
 endpoint_url = http://127.0.0.1:1

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../sim/prng.js';
-import { Batches, type Batch } from '../../../src/streams/feeds/batches.js';
-import type { Feed } from '../../../src/streams/feeds/definition.js';
-import type { Change } from '../../../src/database/watch/change.js';
-import type { SentBatch } from './feed-world.js';
+import { Prng } from '../../../sim/prng.ts';
+import { Batches, type Batch } from '../../../src/streams/feeds/batches.ts';
+import type { Feed } from '../../../src/streams/feeds/definition.ts';
+import type { Change } from '../../../src/database/watch/change.ts';
+import type { SentBatch } from './feed-world.ts';
 
 const FROM = 1000;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { AccessChange } from '../../../src/database/access/auth-config.js';
-import { Authenticator } from '../../../src/database/access/authenticator.js';
-import { Identity } from '../../../src/database/access/identity.js';
-import { FeedWorld, sinkOf } from './feed-world.js';
+import type { AccessChange } from '../../../src/database/access/auth-config.ts';
+import { Authenticator } from '../../../src/database/access/authenticator.ts';
+import { Identity } from '../../../src/database/access/identity.ts';
+import { FeedWorld, sinkOf } from './feed-world.ts';
 
 const ISSUER = 'https://login.example';
 const ANN = `${ISSUER}#ann`;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { isoTime, revisionToMs } from '../../../src/base/times.js';
-import { put, putOperation, remove, write } from '../../../sim/writing.js';
-import { FeedWorld } from './feed-world.js';
+import { isoTime, revisionToMs } from '../../../src/base/times.ts';
+import { put, putOperation, remove, write } from '../../../sim/writing.ts';
+import { FeedWorld } from './feed-world.ts';
 
 test('a batch has the changes of the prefix as a watch shows them', async (t) => {
   const world = await FeedWorld.start(t);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { settingsOf } from '../../../src/streams/backup/backups.js';
-import type { FeedRequest } from '../../../src/streams/feeds/definition.js';
-import type { WebhookSpec } from '../../../src/ports/sink.js';
-import { FeedWorld, sinkOf } from './feed-world.js';
+import { settingsOf } from '../../../src/streams/backup/backups.ts';
+import type { FeedRequest } from '../../../src/streams/feeds/definition.ts';
+import type { WebhookSpec } from '../../../src/ports/sink.ts';
+import { FeedWorld, sinkOf } from './feed-world.ts';
 
 const FILES = { type: 'files', address: '/lake' };
 

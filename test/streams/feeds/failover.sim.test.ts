@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { withReports } from '../../../src/streams/feeds/checkpoints.js';
-import type { Feed } from '../../../src/streams/feeds/definition.js';
-import { SinkError } from '../../../src/ports/sink.js';
-import { FeedWorld } from './feed-world.js';
+import { withReports } from '../../../src/streams/feeds/checkpoints.ts';
+import type { Feed } from '../../../src/streams/feeds/definition.ts';
+import { SinkError } from '../../../src/ports/sink.ts';
+import { FeedWorld } from './feed-world.ts';
 
 /** The owner dies while the sink fails: first amid the state, then amid the changes. */
 async function takeovers(t: TestContext, nodes: number): Promise<void> {

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { Host } from '../../../sim/cluster/host.js';
-import { CairnError } from '../../../src/base/errors.js';
-import type { FeedRequest } from '../../../src/streams/feeds/definition.js';
-import type { Feeds } from '../../../src/streams/feeds/feeds.js';
-import type { FeedStatus } from '../../../src/streams/feeds/status.js';
-import type { FeedTuning } from '../../../src/streams/feeds/tuning.js';
-import type { Node } from '../../../src/server/node/node.js';
-import { sleep } from '../../../src/ports/backoff.js';
-import { SinkError, type FileSink, type MessageSink, type Sinks, type SinkSpec } from '../../../src/ports/sink.js';
-import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import type { SimMachine } from '../../../sim/sim-machine.js';
-import { put } from '../../../sim/writing.js';
-import type { FeedState } from '../../../src/base/feed-json.js';
+import type { Host } from '../../../sim/cluster/host.ts';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { FeedRequest } from '../../../src/streams/feeds/definition.ts';
+import type { Feeds } from '../../../src/streams/feeds/feeds.ts';
+import type { FeedStatus } from '../../../src/streams/feeds/status.ts';
+import type { FeedTuning } from '../../../src/streams/feeds/tuning.ts';
+import type { Node } from '../../../src/server/node/node.ts';
+import { sleep } from '../../../src/ports/backoff.ts';
+import { SinkError, type FileSink, type MessageSink, type Sinks, type SinkSpec } from '../../../src/ports/sink.ts';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
+import type { SimMachine } from '../../../sim/sim-machine.ts';
+import { put } from '../../../sim/writing.ts';
+import type { FeedState } from '../../../src/base/feed-json.ts';
 
 export interface SentChange {
   readonly type: string;

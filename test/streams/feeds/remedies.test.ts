@@ -1,9 +1,9 @@
 // Each test reads the error of a feed, and does what that error says.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { Matcher } from '../../../src/encoding/json/filter/matcher.js';
-import { FeedWorld } from './feed-world.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { Matcher } from '../../../src/encoding/json/filter/matcher.ts';
+import { FeedWorld } from './feed-world.ts';
 
 const FILES = { type: 'files', address: '/lake' };
 

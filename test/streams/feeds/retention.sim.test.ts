@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { FeedWorld, type Receiver } from './feed-world.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { FeedWorld, type Receiver } from './feed-world.ts';
 
 async function longPause(t: TestContext, nodes: number): Promise<void> {
   const world = await FeedWorld.start(t, { nodes });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { AccessChange } from '../../../src/database/access/auth-config.js';
-import type { Identity } from '../../../src/database/access/identity.js';
-import type { Feed } from '../../../src/streams/feeds/definition.js';
-import { feedStatusOf, shownTo } from '../../../src/streams/feeds/status.js';
-import { FeedWorld, sinkOf } from './feed-world.js';
+import type { AccessChange } from '../../../src/database/access/auth-config.ts';
+import type { Identity } from '../../../src/database/access/identity.ts';
+import type { Feed } from '../../../src/streams/feeds/definition.ts';
+import { feedStatusOf, shownTo } from '../../../src/streams/feeds/status.ts';
+import { FeedWorld, sinkOf } from './feed-world.ts';
 
 const ROLE = { name: 'shop', allow: [{ prefix: 'shop/', rights: ['read'] }, { cluster: ['feeds'] }] } as const;
 

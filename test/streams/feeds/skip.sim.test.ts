@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { putOperation, write } from '../../../sim/writing.js';
-import { FeedWorld, type SentBatch } from './feed-world.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.ts';
+import { putOperation, write } from '../../../sim/writing.ts';
+import { FeedWorld, type SentBatch } from './feed-world.ts';
 
 test('Rule feeds-skip-nothing: a skip through any node passes the named batch for good, and no other', async (t) => {
   const world = await FeedWorld.start(t, { nodes: 3 });

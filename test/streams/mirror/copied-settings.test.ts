@@ -8,13 +8,13 @@ import {
   type AccessChange,
   type AuthConfig,
   type SigningKey,
-} from '../../../src/database/access/auth-config.js';
-import { Authenticator } from '../../../src/database/access/authenticator.js';
-import type { CairnError } from '../../../src/base/errors.js';
-import type { SettingDefinition, Versioned } from '../../../src/replication/cluster/settings.js';
-import { CopiedSettings } from '../../../src/streams/mirror/copied-settings.js';
-import { prefixRulesOf } from '../../../src/database/schemas/prefix-rule.js';
-import { withIndex, withoutIndex, withSchema, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
+} from '../../../src/database/access/auth-config.ts';
+import { Authenticator } from '../../../src/database/access/authenticator.ts';
+import type { CairnError } from '../../../src/base/errors.ts';
+import type { SettingDefinition, Versioned } from '../../../src/replication/cluster/settings.ts';
+import { CopiedSettings } from '../../../src/streams/mirror/copied-settings.ts';
+import { prefixRulesOf } from '../../../src/database/schemas/prefix-rule.ts';
+import { withIndex, withoutIndex, withSchema, type SchemaSet } from '../../../src/database/schemas/schema-set.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 1);
 const LATER_MS = NOW_MS + 3_600_000;

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError, type ErrorCode, type ErrorExtra } from '../../../src/base/errors.js';
-import type { Outcome, Sender } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { plainPut } from '../../../src/database/commands/put.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../../src/base/errors.ts';
+import type { Outcome, Sender } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
 import {
   Forwarding,
   MAX_FORWARDED_BYTES,
   MAX_FORWARDED_WRITES,
   ofUnknownClient,
-} from '../../../src/streams/mirror/forwarding.js';
-import type { MirrorAnswer, SourceConnection } from '../../../src/streams/mirror/link.js';
-import { rightsOf, WITHDRAWALS } from '../../database/access/withdrawals.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
-import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
+} from '../../../src/streams/mirror/forwarding.ts';
+import type { MirrorAnswer, SourceConnection } from '../../../src/streams/mirror/link.ts';
+import { rightsOf, WITHDRAWALS } from '../../database/access/withdrawals.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
+import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.ts';
 
 /** A connection whose calls the test answers. */
 class HeldConnection {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import { failureAt, noConnection } from '../../../src/streams/mirror/link-errors.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import { failureAt, noConnection } from '../../../src/streams/mirror/link-errors.ts';
 
 test('an error names each address once', () => {
   const causes = ['connect ECONNREFUSED eu1:1', 'eu1:1: the response is not a Cairn handshake', 'it closed'];

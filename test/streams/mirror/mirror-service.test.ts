@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../src/base/errors.js';
-import type { Command, Done, Outcome, Sender } from '../../../src/database/commands/command.js';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { plainPut } from '../../../src/database/commands/put.js';
-import { QueuePool } from '../../../src/ports/queue-pool.js';
-import type { MirrorContext } from '../../../src/streams/mirror/context.js';
-import { MirrorService } from '../../../src/streams/mirror/mirror-service.js';
-import { rightsOf, WITHDRAWALS } from '../../database/access/withdrawals.js';
-import { ManualClock } from '../../server/api/binary/harness.js';
+import { CairnError } from '../../../src/base/errors.ts';
+import type { Command, Done, Outcome, Sender } from '../../../src/database/commands/command.ts';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { plainPut } from '../../../src/database/commands/put.ts';
+import { QueuePool } from '../../../src/ports/queue-pool.ts';
+import type { MirrorContext } from '../../../src/streams/mirror/context.ts';
+import { MirrorService } from '../../../src/streams/mirror/mirror-service.ts';
+import { rightsOf, WITHDRAWALS } from '../../database/access/withdrawals.ts';
+import { ManualClock } from '../../server/api/binary/harness.ts';
 
 const PASSED_ON = new CairnError('unavailable', 'the write has reached the routed service');
 

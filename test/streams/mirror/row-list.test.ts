@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { hashKey } from '../../../src/database/commands/key.js';
-import { byPartition, RowList } from '../../../src/streams/mirror/row-list.js';
+import { hashKey } from '../../../src/database/commands/key.ts';
+import { byPartition, RowList } from '../../../src/streams/mirror/row-list.ts';
 
 function listOf(keys: readonly (readonly [string, number])[]): Uint8Array {
   const rows = new RowList();

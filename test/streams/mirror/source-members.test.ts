@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { learnedMembers, usableMembers, type SourceMembers } from '../../../src/streams/mirror/source-members.js';
+import { learnedMembers, usableMembers, type SourceMembers } from '../../../src/streams/mirror/source-members.ts';
 
 const addressesOf = (...hosts: string[]) => hosts.map((host) => ({ host, port: 9090 }));
 const ENDPOINTS = addressesOf('n1');

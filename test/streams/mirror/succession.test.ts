@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SOURCE } from '../../../src/streams/mirror/state.js';
-import { whyDiverged } from '../../../src/streams/mirror/succession.js';
+import { SOURCE } from '../../../src/streams/mirror/state.ts';
+import { whyDiverged } from '../../../src/streams/mirror/succession.ts';
 
 test('a diverged edge names a command that lists the lost writes of its prefixes, and ends', () => {
   const history = { id: 'old', beganAt: 1, ancestors: [] };

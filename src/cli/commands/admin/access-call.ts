@@ -1,13 +1,13 @@
-import type { AccessChange } from '../../../client/management/bodies.js';
-import { deleteAccess, getAccess, type Call } from '../../../client/management/calls.js';
+import type { AccessChange } from '../../../client/management/bodies.ts';
+import { deleteAccess, getAccess, type Call } from '../../../client/management/calls.ts';
 import {
   callManagement,
   fetchAnswer,
   managementPort,
   type ManagementOptions,
   type ManagementPort,
-} from '../../connect/call-management.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
+} from '../../connect/call-management.ts';
+import { say, writeRows, type Terminal } from '../../terminal/output.ts';
 
 /** Changes users, roles or tokens. Tells the user if some nodes have not confirmed the change. */
 export async function changeAccess<Json extends AccessChange>(

@@ -1,33 +1,33 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { CairnError } from '../../../base/errors.js';
-import { AuthError } from '../../../client/errors.js';
-import * as calls from '../../../client/management/calls.js';
-import { pausingFeedsWarning } from '../../../client/management/feeds-without-user.js';
-import type { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.js';
+import { CairnError } from '../../../base/errors.ts';
+import { AuthError } from '../../../client/errors.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { pausingFeedsWarning } from '../../../client/management/feeds-without-user.ts';
+import type { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.ts';
 import {
   addManagementOptions,
   callHttpPort,
   callManagement,
   type HttpPort,
   type ManagementOptions,
-} from '../../connect/call-management.js';
-import { commandName } from '../../command-name.js';
+} from '../../connect/call-management.ts';
+import { commandName } from '../../command-name.ts';
 import {
   addOutputOption,
   dataDirOption,
   httpOption,
   timeoutOption,
   type OutputOptions,
-} from '../../connect/connection-options.js';
-import { CredentialsError, EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { fileExists } from '../../input/file-exists.js';
-import { addTlsOption, tlsOptionsOf } from '../../connect/fetch-node.js';
-import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.js';
-import { contextNamed, readContexts } from '../../connect/contexts.js';
-import { writeContexts } from '../../connect/write-contexts.js';
-import { changeAccess } from './access-call.js';
+} from '../../connect/connection-options.ts';
+import { CredentialsError, EXIT_CODES, ReportedError, UsageError } from '../../exit-code.ts';
+import { fileExists } from '../../input/file-exists.ts';
+import { addTlsOption, tlsOptionsOf } from '../../connect/fetch-node.ts';
+import { say, write, writeRows, type Terminal } from '../../terminal/output.ts';
+import { confirm, readCurrentPassword, tryPassword } from '../../terminal/questions.ts';
+import { contextNamed, readContexts } from '../../connect/contexts.ts';
+import { writeContexts } from '../../connect/write-contexts.ts';
+import { changeAccess } from './access-call.ts';
 
 type LoginOptions = OutputOptions &
   HttpPort & {
@@ -182,12 +182,12 @@ async function replaceKeys(terminal: Terminal, options: ManagementOptions & { re
 }
 
 async function reset(terminal: Terminal, dataDir: string): Promise<void> {
-  const { IDENTITY_FILE } = await import('../../../replication/cluster/members/node-identity.js');
+  const { IDENTITY_FILE } = await import('../../../replication/cluster/members/node-identity.ts');
   if (!fileExists(path.join(dataDir, IDENTITY_FILE), UsageError)) {
     throw new UsageError(`--data-dir: ${dataDir} is not the data directory of a node`);
   }
-  const { DataDirectoryLock: Lock } = await import('../../../platform/disk/data-directory-lock.js');
-  const { AdminToken } = await import('../../../platform/secrets/admin-token.js');
+  const { DataDirectoryLock: Lock } = await import('../../../platform/disk/data-directory-lock.ts');
+  const { AdminToken } = await import('../../../platform/secrets/admin-token.ts');
   let lock: DataDirectoryLock;
   try {
     lock = Lock.acquire(dataDir);

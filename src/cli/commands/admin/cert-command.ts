@@ -2,14 +2,14 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
-import { makePrivateDirectory } from '../../../platform/disk/user-files.js';
-import { decodeAsciiFormat } from '../../../platform/disk/user-text.js';
-import { replaceFile } from '../../connect/replace-file.js';
-import type { KeyAndCertificate } from './make-certificate.js';
-import { UsageError } from '../../exit-code.js';
-import { days as parseDays } from '../../input/numbers.js';
-import { say, type Terminal } from '../../terminal/output.js';
-import { ListOption } from '../../input/repeated-flags.js';
+import { makePrivateDirectory } from '../../../platform/disk/user-files.ts';
+import { decodeAsciiFormat } from '../../../platform/disk/user-text.ts';
+import { replaceFile } from '../../connect/replace-file.ts';
+import type { KeyAndCertificate } from './make-certificate.ts';
+import { UsageError } from '../../exit-code.ts';
+import { days as parseDays } from '../../input/numbers.ts';
+import { say, type Terminal } from '../../terminal/output.ts';
+import { ListOption } from '../../input/repeated-flags.ts';
 
 interface Options {
   readonly dir: string;
@@ -62,7 +62,7 @@ Examples:
 }
 
 async function makeCa(terminal: Terminal, { dir, days }: Options): Promise<void> {
-  const { makeAuthority } = await import('./make-certificate.js');
+  const { makeAuthority } = await import('./make-certificate.ts');
   refuseExisting(dir, CA);
   save(terminal, dir, CA, await makeAuthority(days));
 }
@@ -80,7 +80,7 @@ async function makeNode(
   if (strange !== undefined) {
     throw new UsageError(`--host: expected names such as db1.example or addresses, found ${JSON.stringify(strange)}`);
   }
-  const { makeNodeCertificate } = await import('./make-certificate.js');
+  const { makeNodeCertificate } = await import('./make-certificate.ts');
   const name = `node-${node}`;
   const authority = read(dir, CA, '`cairn cert ca` creates one');
   refuseExisting(dir, name);
@@ -99,7 +99,7 @@ async function makeClient(terminal: Terminal, user: string, { dir, days }: Optio
   if (!USER.test(user)) {
     throw new UsageError(`expected the name of a user: letters, digits and ._@-; found ${JSON.stringify(user)}`);
   }
-  const { makeUserCertificate } = await import('./make-certificate.js');
+  const { makeUserCertificate } = await import('./make-certificate.ts');
   const name = `client-${user}`;
   const authority = read(dir, CA, '`cairn cert ca` creates one');
   refuseExisting(dir, name);
@@ -113,7 +113,7 @@ async function renew(terminal: Terminal, given: string, { dir, days }: Options):
       'the CA cannot be renewed, because all nodes and users would need new certificates; ' +
         'create a new CA in another --dir',
     );
-  const { renewCertificate } = await import('./make-certificate.js');
+  const { renewCertificate } = await import('./make-certificate.ts');
   const authority = read(dir, CA, 'the file is needed to sign the new certificate');
   if (!existsSync(join(dir, `${name}.crt`))) {
     const found = existsSync(dir)

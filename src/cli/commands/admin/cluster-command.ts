@@ -1,19 +1,19 @@
 import { Option, type Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
-import { partitionsHave } from '../../../client/management/split-text.js';
-import type { ManagementOptions } from '../../connect/call-management.js';
-import { fetchOverview } from './cluster/fetch-status.js';
-import { defineAcceptCopies } from './cluster/accept-copies.js';
-import { defineLeaderZone } from './cluster/leader-zone.js';
-import { renderOverview, renderRaw } from './cluster/render.js';
-import { defineSplit } from './cluster/split.js';
-import { defineUpgrade } from './cluster/upgrade.js';
-import { addOutputOption, timeoutOption } from '../../connect/connection-options.js';
-import { messageOf, NotServingError } from '../../exit-code.js';
-import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.js';
-import { say, write, type Terminal } from '../../terminal/output.js';
-import { ownSequence } from '../../terminal/terminal-guard.js';
-import { addAccessOptions } from '../../connect/token-option.js';
+import { partitionsHave } from '../../../client/management/split-text.ts';
+import type { ManagementOptions } from '../../connect/call-management.ts';
+import { fetchOverview } from './cluster/fetch-status.ts';
+import { defineAcceptCopies } from './cluster/accept-copies.ts';
+import { defineLeaderZone } from './cluster/leader-zone.ts';
+import { renderOverview, renderRaw } from './cluster/render.ts';
+import { defineSplit } from './cluster/split.ts';
+import { defineUpgrade } from './cluster/upgrade.ts';
+import { addOutputOption, timeoutOption } from '../../connect/connection-options.ts';
+import { messageOf, NotServingError } from '../../exit-code.ts';
+import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.ts';
+import { say, write, type Terminal } from '../../terminal/output.ts';
+import { ownSequence } from '../../terminal/terminal-guard.ts';
+import { addAccessOptions } from '../../connect/token-option.ts';
 
 type Options = ManagementOptions & {
   readonly endpoints?: string;

@@ -1,8 +1,8 @@
 import { Option, type Command } from 'commander';
-import { complete, startingWith, wordsOf, type Candidate } from './completion/candidates.js';
-import { SCRIPTS, type Shell } from './completion/scripts.js';
-import { write, type Terminal } from '../../terminal/output.js';
-import { readContexts } from '../../connect/contexts.js';
+import { complete, startingWith, wordsOf, type Candidate } from './completion/candidates.ts';
+import { SCRIPTS, type Shell } from './completion/scripts.ts';
+import { write, type Terminal } from '../../terminal/output.ts';
+import { readContexts } from '../../connect/contexts.ts';
 
 /** Makes the program with the commands that these words name. */
 type Build = (words: readonly string[], terminal: Terminal) => Promise<Command>;
@@ -40,7 +40,7 @@ async function answer(terminal: Terminal, line: string, build: Build): Promise<s
     [...readContexts(terminal).byName].map(([word, { url }]) => ({ word, description: url }));
   let found = complete(program, words, contexts);
   if (found === 'zones') {
-    const { zoneCandidates } = await import('./completion/zones.js');
+    const { zoneCandidates } = await import('./completion/zones.ts');
     found = startingWith(await zoneCandidates(words.slice(0, -1), terminal, build), words.at(-1)!);
   }
   if (typeof found === 'string') return `${found}\n`;

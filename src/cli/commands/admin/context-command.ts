@@ -1,14 +1,14 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { clientTls } from '../../connect/client-tls.js';
-import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
-import { PUBLIC_AUTHORITIES, serverNameOf } from '../../connect/fetch-node.js';
-import { say, warn, writeRows, type Terminal } from '../../terminal/output.js';
-import { contextNamed, readContexts, type Context } from '../../connect/contexts.js';
-import { writeContexts } from '../../connect/write-contexts.js';
-import { parseUrls } from '../../connect/node-urls.js';
-import { readToken } from '../../connect/token-option.js';
+import { clientTls } from '../../connect/client-tls.ts';
+import { addOutputOption, type OutputOptions } from '../../connect/connection-options.ts';
+import { UsageError } from '../../exit-code.ts';
+import { PUBLIC_AUTHORITIES, serverNameOf } from '../../connect/fetch-node.ts';
+import { say, warn, writeRows, type Terminal } from '../../terminal/output.ts';
+import { contextNamed, readContexts, type Context } from '../../connect/contexts.ts';
+import { writeContexts } from '../../connect/write-contexts.ts';
+import { parseUrls } from '../../connect/node-urls.ts';
+import { readToken } from '../../connect/token-option.ts';
 
 const NAME = /^[A-Za-z0-9][\w.@-]{0,62}$/;
 /** These variables take precedence over the current context. */

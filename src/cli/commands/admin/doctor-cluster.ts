@@ -1,19 +1,19 @@
-import type { ZoneStatus, ZoneWarning } from '../../../base/cluster-json.js';
-import type { FeedJson } from '../../../base/feed-json.js';
-import { AuthError } from '../../../client/errors.js';
-import { isOldRelease } from '../../../base/old-release.js';
-import * as calls from '../../../client/management/calls.js';
-import { problemsOf } from '../../../client/management/node-problems.js';
-import { redundancyProblem } from '../../../client/management/redundancy.js';
-import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
-import { plainByDefault } from '../../../streams/backup/backup-keys.js';
-import { MissingRouteError } from '../../connect/call-http.js';
-import { callManagement, type ManagementPort } from '../../connect/call-management.js';
-import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.js';
-import { troubleText } from '../feeds/print-feeds.js';
-import { fetchOverview } from './cluster/fetch-status.js';
-import { NO_BACKUP } from '../../../base/promotion-json.js';
-import { upgradeState, type Overview } from './cluster/overview.js';
+import type { ZoneStatus, ZoneWarning } from '../../../base/cluster-json.ts';
+import type { FeedJson } from '../../../base/feed-json.ts';
+import { AuthError } from '../../../client/errors.ts';
+import { isOldRelease } from '../../../base/old-release.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { problemsOf } from '../../../client/management/node-problems.ts';
+import { redundancyProblem } from '../../../client/management/redundancy.ts';
+import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.ts';
+import { plainByDefault } from '../../../streams/backup/backup-keys.ts';
+import { MissingRouteError } from '../../connect/call-http.ts';
+import { callManagement, type ManagementPort } from '../../connect/call-management.ts';
+import { messageOf, NotFoundError, NotServingError, UsageError } from '../../exit-code.ts';
+import { troubleText } from '../feeds/print-feeds.ts';
+import { fetchOverview } from './cluster/fetch-status.ts';
+import { NO_BACKUP } from '../../../base/promotion-json.ts';
+import { upgradeState, type Overview } from './cluster/overview.ts';
 
 export interface Finding {
   readonly check: string;

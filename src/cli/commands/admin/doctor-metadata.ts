@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs';
-import { errorMessage } from '../../../base/error-message.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { opensDirectoryFormat } from '../../../base/versions.js';
-import { readCheckedJson } from '../../../encoding/codec/checked-json.js';
-import { NodeDisk } from '../../../platform/disk/node-disk.js';
-import { isDamage } from '../../../ports/file-io.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../replication/cluster/members/node-identity.js';
-import { CURRENT_NAME } from '../../../storage/engine/manifest/format.js';
-import { verifyManifest } from '../../../storage/engine/manifest/manifest.js';
-import type { Finding } from './doctor-cluster.js';
+import { errorMessage } from '../../../base/error-message.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { opensDirectoryFormat } from '../../../base/versions.ts';
+import { readCheckedJson } from '../../../encoding/codec/checked-json.ts';
+import { NodeDisk } from '../../../platform/disk/node-disk.ts';
+import { isDamage } from '../../../ports/file-io.ts';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../replication/cluster/members/node-identity.ts';
+import { CURRENT_NAME } from '../../../storage/engine/manifest/format.ts';
+import { verifyManifest } from '../../../storage/engine/manifest/manifest.ts';
+import type { Finding } from './doctor-cluster.ts';
 
 const CHECK = 'metadata';
 

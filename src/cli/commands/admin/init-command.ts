@@ -1,16 +1,16 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { AuthError } from '../../../client/errors.js';
-import * as calls from '../../../client/management/calls.js';
-import { dataDirOption } from '../../connect/connection-options.js';
-import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.js';
-import { commandName } from '../../command-name.js';
-import { CredentialsError, NotFoundError } from '../../exit-code.js';
-import { fileExists } from '../../input/file-exists.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
-import { readNewPassword } from '../../terminal/questions.js';
-import { readToken } from '../../connect/token-option.js';
-import { changeAccess } from './access-call.js';
+import { AuthError } from '../../../client/errors.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { dataDirOption } from '../../connect/connection-options.ts';
+import { addManagementOptions, type ManagementOptions } from '../../connect/call-management.ts';
+import { commandName } from '../../command-name.ts';
+import { CredentialsError, NotFoundError } from '../../exit-code.ts';
+import { fileExists } from '../../input/file-exists.ts';
+import { say, writeRows, type Terminal } from '../../terminal/output.ts';
+import { readNewPassword } from '../../terminal/questions.ts';
+import { readToken } from '../../connect/token-option.ts';
+import { changeAccess } from './access-call.ts';
 
 type Options = ManagementOptions & {
   readonly user: string;

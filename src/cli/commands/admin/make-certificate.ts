@@ -16,7 +16,7 @@ import {
 } from '@peculiar/x509';
 import { randomBytes, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
-import { nodeUri, userUri } from '../../../platform/network/certificates.js';
+import { nodeUri, userUri } from '../../../platform/network/certificates.ts';
 
 /** Both members are PEM text. */
 export interface KeyAndCertificate {

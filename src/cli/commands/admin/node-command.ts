@@ -1,21 +1,21 @@
 import type { Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
-import type { ClusterStatus, MemberEntry, MembersStatus } from '../../../base/cluster-json.js';
-import type { NodeChange } from '../../../client/management/bodies.js';
-import * as calls from '../../../client/management/calls.js';
-import { redundancyWithout } from '../../../client/management/redundancy.js';
+import type { ClusterStatus, MemberEntry, MembersStatus } from '../../../base/cluster-json.ts';
+import type { NodeChange } from '../../../client/management/bodies.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { redundancyWithout } from '../../../client/management/redundancy.ts';
 import {
   addManagementOptions,
   callManagement,
   fetchCluster,
   requireAdmin,
   type ManagementOptions,
-} from '../../connect/call-management.js';
-import { NotServingError, UsageError } from '../../exit-code.js';
-import { wholeValue } from '../../input/numbers.js';
-import { say, warn, writeRows, type Terminal } from '../../terminal/output.js';
-import { confirm } from '../../terminal/questions.js';
-import { defineVerify } from './cluster/verify.js';
+} from '../../connect/call-management.ts';
+import { NotServingError, UsageError } from '../../exit-code.ts';
+import { wholeValue } from '../../input/numbers.ts';
+import { say, warn, writeRows, type Terminal } from '../../terminal/output.ts';
+import { confirm } from '../../terminal/questions.ts';
+import { defineVerify } from './cluster/verify.ts';
 
 type Options = ManagementOptions & { readonly wait?: boolean; readonly yes?: true };
 

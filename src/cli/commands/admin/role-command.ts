@@ -6,14 +6,14 @@ import {
   type KeyRight,
   type Role,
   type Rule,
-} from '../../../base/roles.js';
-import * as calls from '../../../client/management/calls.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { UsageError } from '../../exit-code.js';
-import { checkJsonArgument, readJson } from '../../input/input.js';
-import { repeated } from '../../input/repeated-flags.js';
-import { write, writeRows, type Terminal } from '../../terminal/output.js';
-import { changeAccess, deleteNamed } from './access-call.js';
+} from '../../../base/roles.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
+import { UsageError } from '../../exit-code.ts';
+import { checkJsonArgument, readJson } from '../../input/input.ts';
+import { repeated } from '../../input/repeated-flags.ts';
+import { write, writeRows, type Terminal } from '../../terminal/output.ts';
+import { changeAccess, deleteNamed } from './access-call.ts';
 
 type SetOptions = ManagementOptions & {
   readonly allow?: string;

@@ -1,11 +1,11 @@
 import { Option, type Command } from 'commander';
-import * as calls from '../../../client/management/calls.js';
-import { LISTED } from '../../../database/access/auth-config.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { NotFoundError } from '../../exit-code.js';
-import { seconds } from '../../input/numbers.js';
-import { say, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { changeAccess } from './access-call.js';
+import * as calls from '../../../client/management/calls.ts';
+import { LISTED } from '../../../database/access/auth-config.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
+import { NotFoundError } from '../../exit-code.ts';
+import { seconds } from '../../input/numbers.ts';
+import { say, write, writeRows, type Terminal } from '../../terminal/output.ts';
+import { changeAccess } from './access-call.ts';
 
 type CreateOptions = ManagementOptions & { readonly user?: string; readonly note?: string; readonly ttl: number };
 

@@ -1,21 +1,21 @@
 import type { Command } from 'commander';
-import { commaList } from '../../../base/comma-list.js';
-import { AuthError } from '../../../client/errors.js';
-import type { User } from '../../../client/management/bodies.js';
-import * as calls from '../../../client/management/calls.js';
+import { commaList } from '../../../base/comma-list.ts';
+import { AuthError } from '../../../client/errors.ts';
+import type { User } from '../../../client/management/bodies.ts';
+import * as calls from '../../../client/management/calls.ts';
 import {
   addManagementOptions,
   callManagement,
   fetchAnswer,
   managementPort,
   type ManagementOptions,
-} from '../../connect/call-management.js';
-import { commandName } from '../../command-name.js';
-import { NotFoundError, UsageError } from '../../exit-code.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
-import { readCurrentPassword, readNewPassword, tryPassword, type Password } from '../../terminal/questions.js';
-import { ListOption } from '../../input/repeated-flags.js';
-import { changeAccess, deleteNamed } from './access-call.js';
+} from '../../connect/call-management.ts';
+import { commandName } from '../../command-name.ts';
+import { NotFoundError, UsageError } from '../../exit-code.ts';
+import { say, writeRows, type Terminal } from '../../terminal/output.ts';
+import { readCurrentPassword, readNewPassword, tryPassword, type Password } from '../../terminal/questions.ts';
+import { ListOption } from '../../input/repeated-flags.ts';
+import { changeAccess, deleteNamed } from './access-call.ts';
 
 type SetOptions = ManagementOptions & { readonly roles?: readonly string[]; readonly passwordFile?: string };
 type PasswordOptions = ManagementOptions & { readonly passwordFile?: string; readonly currentPasswordFile?: string };

@@ -1,22 +1,22 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import { keyIdText, type KeyId } from '../../../base/key-id.js';
-import type { KeyList, MasterKey } from '../../../encoding/codec/encryption-keys.js';
-import { readKeys } from '../../../platform/secrets/read-keys.js';
-import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
-import { MARKER } from '../../../streams/backup/format/names.js';
-import { ownerOf, type Owner } from '../../../streams/backup/ownership.js';
-import { AwsProfile } from '../../../platform/backup/aws-profile.js';
-import { GzipCompressor } from '../../../platform/backup/compressor.js';
-import { openTarget } from '../../../platform/backup/open-target.js';
-import { locate, type S3Location } from '../../../platform/backup/s3-address.js';
-import { NodeClock } from '../../../platform/node-clock.js';
-import { NodeRandom } from '../../../platform/node-random.js';
-import { SSE_ALGORITHMS, type SseSettings } from '../../../base/s3-encryption.js';
-import { asUsage, throwAsUsage, UsageError } from '../../exit-code.js';
-import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
-import { warn, type Terminal } from '../../terminal/output.js';
+import { keyIdText, type KeyId } from '../../../base/key-id.ts';
+import type { KeyList, MasterKey } from '../../../encoding/codec/encryption-keys.ts';
+import { readKeys } from '../../../platform/secrets/read-keys.ts';
+import { EncryptedTarget } from '../../../streams/backup/encrypted-target.ts';
+import { MARKER } from '../../../streams/backup/format/names.ts';
+import { ownerOf, type Owner } from '../../../streams/backup/ownership.ts';
+import { AwsProfile } from '../../../platform/backup/aws-profile.ts';
+import { GzipCompressor } from '../../../platform/backup/compressor.ts';
+import { openTarget } from '../../../platform/backup/open-target.ts';
+import { locate, type S3Location } from '../../../platform/backup/s3-address.ts';
+import { NodeClock } from '../../../platform/node-clock.ts';
+import { NodeRandom } from '../../../platform/node-random.ts';
+import { SSE_ALGORITHMS, type SseSettings } from '../../../base/s3-encryption.ts';
+import { asUsage, throwAsUsage, UsageError } from '../../exit-code.ts';
+import type { BackupTarget, Compressor } from '../../../ports/backup-target.ts';
+import { warn, type Terminal } from '../../terminal/output.ts';
 
 /** The options of every command that names a backup. Secrets don't belong on a command line. */
 export interface BackupTargetOptions {

@@ -1,15 +1,15 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { parseKeyId } from '../../../base/key-id.js';
-import { sseText } from '../../../base/s3-encryption.js';
-import type { Backup } from '../../../client/management/bodies.js';
-import * as calls from '../../../client/management/calls.js';
-import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
-import { MissingS3CredentialsError } from '../../connect/call-http.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
-import { readToken } from '../../connect/token-option.js';
+import { parseKeyId } from '../../../base/key-id.ts';
+import { sseText } from '../../../base/s3-encryption.ts';
+import type { Backup } from '../../../client/management/bodies.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.ts';
+import { MissingS3CredentialsError } from '../../connect/call-http.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.ts';
+import { printable, say, warn, write, type Terminal } from '../../terminal/output.ts';
+import { readToken } from '../../connect/token-option.ts';
 import {
   addSseOptions,
   addTargetOptions,
@@ -18,7 +18,7 @@ import {
   targetText,
   type BackupTargetOptions,
   type SseOptions,
-} from './backup-target.js';
+} from './backup-target.ts';
 
 type StartOptions = ManagementOptions &
   BackupTargetOptions &

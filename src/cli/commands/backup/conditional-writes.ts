@@ -1,10 +1,10 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { ClientError, ConflictError } from '../../../client/errors.js';
-import { epochMsOf } from '../../../client/fields.js';
-import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.js';
-import type { PastValue } from '../../../streams/backup/format/file-reader.js';
-import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
-import type { BatchWriter } from '../transfer/operation-sender.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { ClientError, ConflictError } from '../../../client/errors.ts';
+import { epochMsOf } from '../../../client/fields.ts';
+import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.ts';
+import type { PastValue } from '../../../streams/backup/format/file-reader.ts';
+import type { KeyspaceRestore } from '../etcd/keyspace-restore.ts';
+import type { BatchWriter } from '../transfer/operation-sender.ts';
 
 /** The most keys that the output names. Further keys are only counted. */
 const MAX_NAMES = 5;

@@ -1,15 +1,15 @@
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
-import { makePrivateDirectory } from '../../../platform/disk/user-files.js';
-import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from '../../../streams/backup/format/names.js';
-import { markerOf } from '../../../streams/backup/ownership.js';
-import { CairnError } from '../../../base/errors.js';
-import { FolderTarget } from '../../../platform/backup/folder-target.js';
-import { NodeClock } from '../../../platform/node-clock.js';
-import { messageOf, UsageError } from '../../exit-code.js';
-import { say, warn, write, type Terminal } from '../../terminal/output.js';
-import { openBackup, targetText, type OpenOptions } from './backup-target.js';
-import { retryingTarget } from './retrying-target.js';
+import { makePrivateDirectory } from '../../../platform/disk/user-files.ts';
+import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from '../../../streams/backup/format/names.ts';
+import { markerOf } from '../../../streams/backup/ownership.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { FolderTarget } from '../../../platform/backup/folder-target.ts';
+import { NodeClock } from '../../../platform/node-clock.ts';
+import { messageOf, UsageError } from '../../exit-code.ts';
+import { say, warn, write, type Terminal } from '../../terminal/output.ts';
+import { openBackup, targetText, type OpenOptions } from './backup-target.ts';
+import { retryingTarget } from './retrying-target.ts';
 
 /** Most files are small, and each costs a request to the store and a sync. */
 const FILES_AT_ONCE = 4;

@@ -1,14 +1,14 @@
 // A restore into a running cluster skips each key that is a lock now, or was one at the restored time (rule
 // restores-leave-locks). encoding/import/lock-names.ts says why, and which keys are locks.
 
-import { ClientError } from '../../../client/errors.js';
-import type { CairnClient, RawEntry } from '../../../client/index.js';
-import { etcdKeyOf, NO_LEASE } from '../../../database/commands/etcd/layout.js';
-import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import { isClientLock, isEtcdLock, LEASE_PREFIX, Leases, lockKindOf } from '../../../encoding/import/lock-names.js';
-import type { Difference } from '../../../streams/backup/restore/differences.js';
-import { keyspaceState, readEtcd, type KeyspaceState } from '../etcd/keyspace-calls.js';
-import { KeyCount } from './conditional-writes.js';
+import { ClientError } from '../../../client/errors.ts';
+import type { CairnClient, RawEntry } from '../../../client/index.ts';
+import { etcdKeyOf, NO_LEASE } from '../../../database/commands/etcd/layout.ts';
+import type { LeaseId } from '../../../encoding/codec/etcd-messages.ts';
+import { isClientLock, isEtcdLock, LEASE_PREFIX, Leases, lockKindOf } from '../../../encoding/import/lock-names.ts';
+import type { Difference } from '../../../streams/backup/restore/differences.ts';
+import { keyspaceState, readEtcd, type KeyspaceState } from '../etcd/keyspace-calls.ts';
+import { KeyCount } from './conditional-writes.ts';
 
 /** A rate limit charges this many keys as one request, and an etcd Txn takes at most 128. */
 export const KEYS_PER_READ = 100;

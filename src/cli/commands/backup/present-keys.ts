@@ -1,7 +1,7 @@
-import type { PresentKey } from '../../../streams/backup/restore/differences.js';
-import type { KeyRange } from '../../../base/key-ranges.js';
-import type { CairnClient } from '../../../client/index.js';
-import { keyAfter } from '../../../database/reads/user-keys.js';
+import type { PresentKey } from '../../../streams/backup/restore/differences.ts';
+import type { KeyRange } from '../../../base/key-ranges.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import { keyAfter } from '../../../database/reads/user-keys.ts';
 
 const KEYS_AT_ONCE = 10_000;
 

@@ -2,29 +2,29 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
-import { wallMsAt } from '../../../base/clock-steps.js';
-import { etcdKindOf } from '../../../base/etcd-keys.js';
-import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js';
-import { allPages, PastState } from '../../../streams/backup/restore/past-state.js';
-import { clockStepsIn, settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
-import { planRestore, type RestorePlan, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
-import * as calls from '../../../client/management/calls.js';
-import type { CairnClient } from '../../../client/index.js';
-import { NodeClock } from '../../../platform/node-clock.js';
-import { commandName } from '../../command-name.js';
-import { callManagement } from '../../connect/call-management.js';
-import { withClient } from '../../connect/connection.js';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { missingRight, NotServingError, UsageError } from '../../exit-code.js';
-import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import { keyspaceRevision } from '../etcd/keyspace-calls.js';
-import { checkKeyspaceRights, KeyspaceRestore } from '../etcd/keyspace-restore.js';
-import { openBackup, targetText, type OpenOptions } from './backup-target.js';
-import { mayComeBack, retryingTarget } from './retrying-target.js';
-import { revisionNow } from './present-keys.js';
-import { restoreInto, type IntoOptions } from './restore-into.js';
-import { report, sayIfNoKeys } from './restore-report.js';
+import { wallMsAt } from '../../../base/clock-steps.ts';
+import { etcdKindOf } from '../../../base/etcd-keys.ts';
+import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.ts';
+import { allPages, PastState } from '../../../streams/backup/restore/past-state.ts';
+import { clockStepsIn, settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.ts';
+import { planRestore, type RestorePlan, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.ts';
+import * as calls from '../../../client/management/calls.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import { NodeClock } from '../../../platform/node-clock.ts';
+import { commandName } from '../../command-name.ts';
+import { callManagement } from '../../connect/call-management.ts';
+import { withClient } from '../../connect/connection.ts';
+import { beforeEndBySignal } from '../../process/end-signals.ts';
+import { missingRight, NotServingError, UsageError } from '../../exit-code.ts';
+import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import { keyspaceRevision } from '../etcd/keyspace-calls.ts';
+import { checkKeyspaceRights, KeyspaceRestore } from '../etcd/keyspace-restore.ts';
+import { openBackup, targetText, type OpenOptions } from './backup-target.ts';
+import { mayComeBack, retryingTarget } from './retrying-target.ts';
+import { revisionNow } from './present-keys.ts';
+import { restoreInto, type IntoOptions } from './restore-into.ts';
+import { report, sayIfNoKeys } from './restore-report.ts';
 import {
   checkIsSource,
   checkSchemaChange,
@@ -40,10 +40,10 @@ import {
   setSchemas,
   setUsers,
   type SettingsOptions,
-} from './restore-settings.js';
-import { SchemaGate } from './schema-gate.js';
-import { firstToWrite, writePast, type WriteOptions, type Written } from './write-past.js';
-import { WriteProbe } from './write-probe.js';
+} from './restore-settings.ts';
+import { SchemaGate } from './schema-gate.ts';
+import { firstToWrite, writePast, type WriteOptions, type Written } from './write-past.ts';
+import { WriteProbe } from './write-probe.ts';
 
 export type RestoreBackupOptions = OpenOptions &
   IntoOptions &

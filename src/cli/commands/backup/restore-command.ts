@@ -1,14 +1,14 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
-import { addOpenOptions, targetNamed } from './backup-target.js';
-import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
-import { httpOption, managementOption } from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
-import { momentOption, pastMoment, type Moment } from '../../input/moment-option.js';
-import { addPrintedKeyOptions, ttlOption } from '../../input/key-argument.js';
-import type { Terminal } from '../../terminal/output.js';
-import { runRestoreKey, type RestoreKeyOptions } from './restore-key.js';
-import { restorePrefix } from './restore-prefix.js';
+import type { RestoreTarget } from '../../../streams/backup/restore/restore-plan.ts';
+import { addOpenOptions, targetNamed } from './backup-target.ts';
+import { restoreBackup, type RestoreBackupOptions } from './restore-backup.ts';
+import { httpOption, managementOption } from '../../connect/connection-options.ts';
+import { UsageError } from '../../exit-code.ts';
+import { momentOption, pastMoment, type Moment } from '../../input/moment-option.ts';
+import { addPrintedKeyOptions, ttlOption } from '../../input/key-argument.ts';
+import type { Terminal } from '../../terminal/output.ts';
+import { runRestoreKey, type RestoreKeyOptions } from './restore-key.ts';
+import { restorePrefix } from './restore-prefix.ts';
 
 type Options = Omit<RestoreKeyOptions, 'at'> &
   Omit<RestoreBackupOptions, 'to'> & {

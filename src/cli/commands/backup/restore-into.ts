@@ -2,22 +2,22 @@
 // mistyped Q must do no harm. So the command checks all keys before its first write, and accepts only a Q that is
 // empty, or has a part of the same copy. It replaces no value and deletes no key.
 
-import { covers } from '../../../base/key-ranges.js';
-import type { CairnClient } from '../../../client/index.js';
-import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
-import type { PastItem } from '../../../streams/backup/format/file-reader.js';
-import type { Difference } from '../../../streams/backup/restore/differences.js';
-import { missingRight, UsageError } from '../../exit-code.js';
-import type { Terminal } from '../../terminal/output.js';
-import { quotedKey } from '../etcd/import/target.js';
-import { Spool } from '../transfer/spool.js';
-import { isSameContent, isSameValue, KeyCount } from './conditional-writes.js';
-import { LockFilter } from './lock-filter.js';
-import { revisionNow } from './present-keys.js';
-import { report, sayIfNoKeys, sayKeys } from './restore-report.js';
-import type { SettingsOptions } from './restore-settings.js';
-import { writeCompared } from './write-compared.js';
-import { differenceBytes } from './write-past.js';
+import { covers } from '../../../base/key-ranges.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.ts';
+import type { PastItem } from '../../../streams/backup/format/file-reader.ts';
+import type { Difference } from '../../../streams/backup/restore/differences.ts';
+import { missingRight, UsageError } from '../../exit-code.ts';
+import type { Terminal } from '../../terminal/output.ts';
+import { quotedKey } from '../etcd/import/target.ts';
+import { Spool } from '../transfer/spool.ts';
+import { isSameContent, isSameValue, KeyCount } from './conditional-writes.ts';
+import { LockFilter } from './lock-filter.ts';
+import { revisionNow } from './present-keys.ts';
+import { report, sayIfNoKeys, sayKeys } from './restore-report.ts';
+import type { SettingsOptions } from './restore-settings.ts';
+import { writeCompared } from './write-compared.ts';
+import { differenceBytes } from './write-past.ts';
 
 export interface IntoOptions {
   readonly into?: string;

@@ -1,12 +1,12 @@
-import { revisionOf, type Moment } from '../../input/moment-option.js';
-import type { CairnClient, RawEntry } from '../../../client/index.js';
-import { withClient } from '../../connect/connection.js';
-import { NotFoundError, UsageError } from '../../exit-code.js';
-import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.js';
-import { isSameValue } from './conditional-writes.js';
-import { LockFilter } from './lock-filter.js';
-import { sayLocks } from './restore-report.js';
+import { revisionOf, type Moment } from '../../input/moment-option.ts';
+import type { CairnClient, RawEntry } from '../../../client/index.ts';
+import { withClient } from '../../connect/connection.ts';
+import { NotFoundError, UsageError } from '../../exit-code.ts';
+import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.ts';
+import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.ts';
+import { isSameValue } from './conditional-writes.ts';
+import { LockFilter } from './lock-filter.ts';
+import { sayLocks } from './restore-report.ts';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
   readonly at: Moment;

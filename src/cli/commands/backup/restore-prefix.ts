@@ -5,31 +5,31 @@
  * first write, and either finds the whole past state or changes nothing. Each write is conditional on the key being
  * unchanged since the comparison.
  */
-import { revisionOf, type Moment } from '../../input/moment-option.js';
-import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.js';
-import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
-import { KeyRevisions } from '../../../streams/backup/restore/key-revisions.js';
-import type { PastPages } from '../../../streams/backup/restore/past-state.js';
-import { etcdKindOf } from '../../../base/etcd-keys.js';
-import { prefixRange, covers, without } from '../../../base/key-ranges.js';
-import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
-import { KeyCount } from './conditional-writes.js';
-import { presentKeys, revisionNow } from './present-keys.js';
-import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
-import { differenceBytes, type Written } from './write-past.js';
-import { commandName } from '../../command-name.js';
-import { withClient } from '../../connect/connection.js';
-import type { SettingsOptions } from './restore-settings.js';
-import { EXIT_CODES, messageOf, missingRight, ReportedError } from '../../exit-code.js';
-import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import { agrees } from '../../terminal/questions.js';
-import { keyspaceRevision } from '../etcd/keyspace-calls.js';
-import { checkNoImportAt } from '../etcd/keyspace-history.js';
-import { Spool } from '../transfer/spool.js';
-import { LockFilter } from './lock-filter.js';
-import { restoreInto, type IntoOptions } from './restore-into.js';
-import { writeCompared } from './write-compared.js';
+import { revisionOf, type Moment } from '../../input/moment-option.ts';
+import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.ts';
+import { differences, type Difference } from '../../../streams/backup/restore/differences.ts';
+import { KeyRevisions } from '../../../streams/backup/restore/key-revisions.ts';
+import type { PastPages } from '../../../streams/backup/restore/past-state.ts';
+import { etcdKindOf } from '../../../base/etcd-keys.ts';
+import { prefixRange, covers, without } from '../../../base/key-ranges.ts';
+import { HistoryGoneError, type CairnClient } from '../../../client/index.ts';
+import { KeyCount } from './conditional-writes.ts';
+import { presentKeys, revisionNow } from './present-keys.ts';
+import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.ts';
+import { differenceBytes, type Written } from './write-past.ts';
+import { commandName } from '../../command-name.ts';
+import { withClient } from '../../connect/connection.ts';
+import type { SettingsOptions } from './restore-settings.ts';
+import { EXIT_CODES, messageOf, missingRight, ReportedError } from '../../exit-code.ts';
+import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import { agrees } from '../../terminal/questions.ts';
+import { keyspaceRevision } from '../etcd/keyspace-calls.ts';
+import { checkNoImportAt } from '../etcd/keyspace-history.ts';
+import { Spool } from '../transfer/spool.ts';
+import { LockFilter } from './lock-filter.ts';
+import { restoreInto, type IntoOptions } from './restore-into.ts';
+import { writeCompared } from './write-compared.ts';
 
 const PAGE_BYTES = 1 << 20;
 

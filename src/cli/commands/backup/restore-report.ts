@@ -1,8 +1,8 @@
-import { AuthError } from '../../../client/errors.js';
-import { EXIT_CODES, ReportedError } from '../../exit-code.js';
-import { keyCell, printable, say, warn, write, type Terminal } from '../../terminal/output.js';
-import type { KeyCount } from './conditional-writes.js';
-import type { Written } from './write-past.js';
+import { AuthError } from '../../../client/errors.ts';
+import { EXIT_CODES, ReportedError } from '../../exit-code.ts';
+import { keyCell, printable, say, warn, write, type Terminal } from '../../terminal/output.ts';
+import type { KeyCount } from './conditional-writes.ts';
+import type { Written } from './write-past.ts';
 
 /**
  * Prints the counts of a restore to `revision`. Throws if keys have failed, or were skipped because other clients

@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { errorOrThrow } from '../../../base/errors.js';
-import { parseJsonText } from '../../../base/parse-json.js';
-import type { SchemaEntry } from '../../../client/management/bodies.js';
-import * as calls from '../../../client/management/calls.js';
-import { fieldPath, type IndexDefinition } from '../../../database/commands/index-rows.js';
-import { parseIndexDefinition, withDefinition } from '../../../database/index-catalog/index-definitions.js';
-import { literalSpelling } from '../../../encoding/json/filter/path.js';
-import { spellingRemedyOf } from '../../../encoding/text/path-spelling.js';
-import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
-import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.js';
-import { ConflictError, MirrorError } from '../../../client/errors.js';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { parseJsonText } from '../../../base/parse-json.ts';
+import type { SchemaEntry } from '../../../client/management/bodies.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { fieldPath, type IndexDefinition } from '../../../database/commands/index-rows.ts';
+import { parseIndexDefinition, withDefinition } from '../../../database/index-catalog/index-definitions.ts';
+import { literalSpelling } from '../../../encoding/json/filter/path.ts';
+import { spellingRemedyOf } from '../../../encoding/text/path-spelling.ts';
+import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.ts';
+import type { PastIndex, PastSettings } from '../../../streams/backup/restore/past-settings.ts';
+import { ConflictError, MirrorError } from '../../../client/errors.ts';
 import {
   callHttpPort,
   callManagement,
@@ -18,10 +18,10 @@ import {
   httpPort,
   type HttpPort,
   type ManagementPort,
-} from '../../connect/call-management.js';
-import type { ConnectionOptions } from '../../connect/connection-options.js';
-import { messageOf, UsageError } from '../../exit-code.js';
-import { membersOf } from '../transfer/import/json-members.js';
+} from '../../connect/call-management.ts';
+import type { ConnectionOptions } from '../../connect/connection-options.ts';
+import { messageOf, UsageError } from '../../exit-code.ts';
+import { membersOf } from '../transfer/import/json-members.ts';
 
 export interface SettingsOptions extends ConnectionOptions {
   readonly http: string;

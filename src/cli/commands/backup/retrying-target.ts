@@ -1,7 +1,7 @@
-import { CairnError } from '../../../base/errors.js';
-import { Backoff } from '../../../ports/backoff.js';
-import type { BackupTarget } from '../../../ports/backup-target.js';
-import type { Clock } from '../../../ports/clock.js';
+import { CairnError } from '../../../base/errors.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import type { BackupTarget } from '../../../ports/backup-target.ts';
+import type { Clock } from '../../../ports/clock.ts';
 
 /** A store can restart in this time. */
 const TIMEOUT_MS = 120_000;

@@ -1,31 +1,31 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
-import { makePrivateDirectory } from '../../../platform/disk/user-files.js';
-import { CairnError } from '../../../base/errors.js';
-import { keyIdText, parseKeyId, PLAIN } from '../../../base/key-id.js';
-import { NO_KEYS, type KeyList, type MasterKey } from '../../../encoding/codec/encryption-keys.js';
-import { GzipCompressor } from '../../../platform/backup/compressor.js';
-import { FolderTarget } from '../../../platform/backup/folder-target.js';
-import { openTarget } from '../../../platform/backup/open-target.js';
-import { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.js';
-import { NodeDisk } from '../../../platform/disk/node-disk.js';
-import { NodeClock } from '../../../platform/node-clock.js';
-import { NodeRandom } from '../../../platform/node-random.js';
-import type { BackupTarget } from '../../../ports/backup-target.js';
-import { randomHex } from '../../../ports/random.js';
-import { IDENTITY_FILE } from '../../../replication/cluster/members/node-identity.js';
-import { Salvage, type SalvageReport } from '../../../server/salvage/salvage.js';
-import { openDirectory, type StoppedDirectory } from '../../../server/salvage/stopped-directory.js';
-import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
-import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from '../../../streams/backup/format/names.js';
-import { claim } from '../../../streams/backup/ownership.js';
-import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, ReportedError, throwAsUsage, UsageError } from '../../exit-code.js';
-import { repeated } from '../../input/repeated-flags.js';
-import { useClockSteps } from '../../terminal/cluster-times.js';
-import { printable, rawRows, say, timeOf, write, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
+import { makePrivateDirectory } from '../../../platform/disk/user-files.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { keyIdText, parseKeyId, PLAIN } from '../../../base/key-id.ts';
+import { NO_KEYS, type KeyList, type MasterKey } from '../../../encoding/codec/encryption-keys.ts';
+import { GzipCompressor } from '../../../platform/backup/compressor.ts';
+import { FolderTarget } from '../../../platform/backup/folder-target.ts';
+import { openTarget } from '../../../platform/backup/open-target.ts';
+import { DataDirectoryLock } from '../../../platform/disk/data-directory-lock.ts';
+import { NodeDisk } from '../../../platform/disk/node-disk.ts';
+import { NodeClock } from '../../../platform/node-clock.ts';
+import { NodeRandom } from '../../../platform/node-random.ts';
+import type { BackupTarget } from '../../../ports/backup-target.ts';
+import { randomHex } from '../../../ports/random.ts';
+import { IDENTITY_FILE } from '../../../replication/cluster/members/node-identity.ts';
+import { Salvage, type SalvageReport } from '../../../server/salvage/salvage.ts';
+import { openDirectory, type StoppedDirectory } from '../../../server/salvage/stopped-directory.ts';
+import { EncryptedTarget } from '../../../streams/backup/encrypted-target.ts';
+import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from '../../../streams/backup/format/names.ts';
+import { claim } from '../../../streams/backup/ownership.ts';
+import { addOutputOption, type OutputOptions } from '../../connect/connection-options.ts';
+import { EXIT_CODES, ReportedError, throwAsUsage, UsageError } from '../../exit-code.ts';
+import { repeated } from '../../input/repeated-flags.ts';
+import { useClockSteps } from '../../terminal/cluster-times.ts';
+import { printable, rawRows, say, timeOf, write, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
 import {
   addSseOptions,
   addTargetOptions,
@@ -35,8 +35,8 @@ import {
   targetText,
   type OpenOptions,
   type SseOptions,
-} from './backup-target.js';
-import { retryingTarget } from './retrying-target.js';
+} from './backup-target.ts';
+import { retryingTarget } from './retrying-target.ts';
 
 interface SalvageOptions extends OpenOptions, SseOptions, OutputOptions {
   readonly dataDir: readonly string[];

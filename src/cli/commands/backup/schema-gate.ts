@@ -7,17 +7,17 @@
 // the restore replaces the schema anyway.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
-import type { Violation } from '../../../base/errors.js';
-import { parseJsonText } from '../../../base/parse-json.js';
-import { AuthError, clientError, SchemaError, type ClientError } from '../../../client/errors.js';
-import type { BatchOperation, BatchResult } from '../../../client/index.js';
-import { schemaJobs } from '../../../encoding/json/schema/jobs.js';
-import { violationError } from '../../../database/schemas/prefix-rule.js';
-import { messageOf } from '../../exit-code.js';
-import type { BatchWriter } from '../transfer/operation-sender.js';
-import type { Put } from './conditional-writes.js';
-import { checkSchemaChange, currentSchemas, schemaText, setSchema, type SettingsOptions } from './restore-settings.js';
+import type { PastSettings } from '../../../streams/backup/restore/past-settings.ts';
+import type { Violation } from '../../../base/errors.ts';
+import { parseJsonText } from '../../../base/parse-json.ts';
+import { AuthError, clientError, SchemaError, type ClientError } from '../../../client/errors.ts';
+import type { BatchOperation, BatchResult } from '../../../client/index.ts';
+import { schemaJobs } from '../../../encoding/json/schema/jobs.ts';
+import { violationError } from '../../../database/schemas/prefix-rule.ts';
+import { messageOf } from '../../exit-code.ts';
+import type { BatchWriter } from '../transfer/operation-sender.ts';
+import type { Put } from './conditional-writes.ts';
+import { checkSchemaChange, currentSchemas, schemaText, setSchema, type SettingsOptions } from './restore-settings.ts';
 
 type PastSchema = PastSettings['schemas'][number];
 

@@ -1,14 +1,14 @@
-import type { CairnClient } from '../../../client/index.js';
-import type { Difference } from '../../../streams/backup/restore/differences.js';
-import { NotServingError } from '../../exit-code.js';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { say, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import type { Spool } from '../transfer/spool.js';
-import type { SettingsOptions } from './restore-settings.js';
-import { SchemaGate } from './schema-gate.js';
-import { writeDifferences, type Written } from './write-past.js';
-import { WriteProbe } from './write-probe.js';
+import type { CairnClient } from '../../../client/index.ts';
+import type { Difference } from '../../../streams/backup/restore/differences.ts';
+import { NotServingError } from '../../exit-code.ts';
+import { beforeEndBySignal } from '../../process/end-signals.ts';
+import { say, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import type { Spool } from '../transfer/spool.ts';
+import type { SettingsOptions } from './restore-settings.ts';
+import { SchemaGate } from './schema-gate.ts';
+import { writeDifferences, type Written } from './write-past.ts';
+import { WriteProbe } from './write-probe.ts';
 
 interface ComparedOptions extends SettingsOptions {
   /** The number of differences. */

@@ -1,20 +1,20 @@
-import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.js';
-import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
-import type { PastState } from '../../../streams/backup/restore/past-state.js';
-import { putSpans, tryBatch } from '../../../client/bulk.js';
-import type { ClientError } from '../../../client/errors.js';
-import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
-import { NotServingError } from '../../exit-code.js';
-import type { KeyspaceRestore } from '../etcd/keyspace-restore.js';
-import { keyBytesOf, OperationSender, type BatchWriter, type Line } from '../transfer/operation-sender.js';
-import { spansOfOperation } from '../transfer/plain-line.js';
-import { keyCell, printable } from '../../terminal/output.js';
-import type { Progress } from '../../terminal/progress.js';
-import { ConditionalWrites, isEtcdPut, type Put } from './conditional-writes.js';
-import { LockFilter } from './lock-filter.js';
-import { presentKeys } from './present-keys.js';
-import type { SchemaGate } from './schema-gate.js';
-import type { WriteProbe } from './write-probe.js';
+import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.ts';
+import { differences, type Difference } from '../../../streams/backup/restore/differences.ts';
+import type { PastState } from '../../../streams/backup/restore/past-state.ts';
+import { putSpans, tryBatch } from '../../../client/bulk.ts';
+import type { ClientError } from '../../../client/errors.ts';
+import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.ts';
+import { NotServingError } from '../../exit-code.ts';
+import type { KeyspaceRestore } from '../etcd/keyspace-restore.ts';
+import { keyBytesOf, OperationSender, type BatchWriter, type Line } from '../transfer/operation-sender.ts';
+import { spansOfOperation } from '../transfer/plain-line.ts';
+import { keyCell, printable } from '../../terminal/output.ts';
+import type { Progress } from '../../terminal/progress.ts';
+import { ConditionalWrites, isEtcdPut, type Put } from './conditional-writes.ts';
+import { LockFilter } from './lock-filter.ts';
+import { presentKeys } from './present-keys.ts';
+import type { SchemaGate } from './schema-gate.ts';
+import type { WriteProbe } from './write-probe.ts';
 
 const LIMITS = { batchSize: 500, parallel: 8, hasEachKeyOnce: true };
 /** About this much memory is needed for each key of a request, beside its bytes. */

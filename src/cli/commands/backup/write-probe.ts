@@ -1,9 +1,9 @@
 // Only the nodes know whether they accept a write: each node has its own --max-value-mb, and a mirror
 // forwards the write to a source with other limits and rights. So a dry run sends a few of its writes
 // with a condition that cannot hold. They pass the same checks as the real writes, and change nothing.
-import { ClientError, ConflictError } from '../../../client/errors.js';
-import type { CairnClient } from '../../../client/index.js';
-import type { Put } from './conditional-writes.js';
+import { ClientError, ConflictError } from '../../../client/errors.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import type { Put } from './conditional-writes.ts';
 
 /** Revisions are timestamps, and this is the last that can exist. */
 const IMPOSSIBLE_REVISION = Number.MAX_SAFE_INTEGER;

@@ -1,13 +1,13 @@
 import { InvalidArgumentError, type Command } from 'commander';
-import type { Compute, GroupBy } from '../../../client/index.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import { MAX_LIMIT } from '../../../encoding/json/query/request.js';
-import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
-import { positiveNumber, wholeNumber } from '../../input/numbers.js';
-import { repeated } from '../../input/repeated-flags.js';
-import { table, textOf, write, type Terminal } from '../../terminal/output.js';
-import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
+import type { Compute, GroupBy } from '../../../client/index.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
+import { MAX_LIMIT } from '../../../encoding/json/query/request.ts';
+import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.ts';
+import { UsageError } from '../../exit-code.ts';
+import { positiveNumber, wholeNumber } from '../../input/numbers.ts';
+import { repeated } from '../../input/repeated-flags.ts';
+import { table, textOf, write, type Terminal } from '../../terminal/output.ts';
+import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.ts';
 
 type Options = SelectionFlags & {
   readonly filter?: string;

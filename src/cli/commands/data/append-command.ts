@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
-import { withNameOf } from '../../../client/errors.js';
-import { withClient } from '../../connect/connection.js';
+import { withNameOf } from '../../../client/errors.ts';
+import { withClient } from '../../connect/connection.ts';
 import {
   addConnectionOptions,
   addOutputOption,
   type ConnectionOptions,
   type OutputOptions,
-} from '../../connect/connection-options.js';
-import { writeRecord, type Terminal } from '../../terminal/output.js';
-import { addValueOptions, givenContent, type ValueOptions } from './key-commands.js';
+} from '../../connect/connection-options.ts';
+import { writeRecord, type Terminal } from '../../terminal/output.ts';
+import { addValueOptions, givenContent, type ValueOptions } from './key-commands.ts';
 
 type Options = ConnectionOptions & OutputOptions & ValueOptions & { readonly counter: string };
 

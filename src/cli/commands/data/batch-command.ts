@@ -1,17 +1,17 @@
 import { Option, type Command } from 'commander';
-import { CairnError } from '../../../base/errors.js';
-import { withNameOf } from '../../../client/errors.js';
-import { jsonProblem } from '../../../encoding/codec/json-scan.js';
-import { parseLine, type ExportEnd, type OperationLine } from '../../../streams/backup/format/line-reader.js';
-import { withClient } from '../../connect/connection.js';
-import { addConnectionOptions } from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
-import { readLines, sayIfTyped } from '../../input/input.js';
-import { wholeNumber } from '../../input/numbers.js';
-import type { Line } from '../transfer/operation-sender.js';
-import { write, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import { writeLines, type WriteOptions } from '../transfer/write-lines.js';
+import { CairnError } from '../../../base/errors.ts';
+import { withNameOf } from '../../../client/errors.ts';
+import { jsonProblem } from '../../../encoding/codec/json-scan.ts';
+import { parseLine, type ExportEnd, type OperationLine } from '../../../streams/backup/format/line-reader.ts';
+import { withClient } from '../../connect/connection.ts';
+import { addConnectionOptions } from '../../connect/connection-options.ts';
+import { UsageError } from '../../exit-code.ts';
+import { readLines, sayIfTyped } from '../../input/input.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import type { Line } from '../transfer/operation-sender.ts';
+import { write, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import { writeLines, type WriteOptions } from '../transfer/write-lines.ts';
 
 type Options = WriteOptions & { readonly wholeExport?: true; readonly atomic?: true };
 

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { addConnectionOptions, addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
-import { withClient } from '../../connect/connection.js';
-import { UsageError } from '../../exit-code.js';
-import { writeRecord, type Terminal } from '../../terminal/output.js';
-import { withSelection } from './query-options.js';
-import { addKeysOptions, selectKeys, type KeysOptions } from './range-command.js';
+import { addConnectionOptions, addOutputOption, type OutputOptions } from '../../connect/connection-options.ts';
+import { withClient } from '../../connect/connection.ts';
+import { UsageError } from '../../exit-code.ts';
+import { writeRecord, type Terminal } from '../../terminal/output.ts';
+import { withSelection } from './query-options.ts';
+import { addKeysOptions, selectKeys, type KeysOptions } from './range-command.ts';
 
 type Options = KeysOptions & OutputOptions;
 

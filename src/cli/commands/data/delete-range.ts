@@ -1,9 +1,9 @@
-import { AuthError } from '../../../client/errors.js';
-import { confirm, requireYesOrTerminal } from '../../terminal/questions.js';
-import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
-import { withClient } from '../../connect/connection.js';
-import { keyCell, say, writeRecord, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
+import { AuthError } from '../../../client/errors.ts';
+import { confirm, requireYesOrTerminal } from '../../terminal/questions.ts';
+import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.ts';
+import { withClient } from '../../connect/connection.ts';
+import { keyCell, say, writeRecord, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
 
 /** Counts the keys with a prefix, asks for confirmation, and deletes the counted keys. */
 export async function runDeleteRange(

@@ -2,14 +2,14 @@ import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import type { Command } from 'commander';
 import { diffArrays } from 'diff';
-import type { CairnClient, RawEntry, RawKeyVersion } from '../../../client/index.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import { withClient } from '../../connect/connection.js';
-import { NotFoundError, UsageError } from '../../exit-code.js';
-import { pastMoment, resolveMoment, revisionOf, type Moment } from '../../input/moment-option.js';
-import { addKeyOptions, keyArgument, type KeyOptions } from '../../input/key-argument.js';
-import { nothingSince } from './log-command.js';
-import { colour, printable, say, textOf, timeOf, valueCell, write, type Terminal } from '../../terminal/output.js';
+import type { CairnClient, RawEntry, RawKeyVersion } from '../../../client/index.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
+import { withClient } from '../../connect/connection.ts';
+import { NotFoundError, UsageError } from '../../exit-code.ts';
+import { pastMoment, resolveMoment, revisionOf, type Moment } from '../../input/moment-option.ts';
+import { addKeyOptions, keyArgument, type KeyOptions } from '../../input/key-argument.ts';
+import { nothingSince } from './log-command.ts';
+import { colour, printable, say, textOf, timeOf, valueCell, write, type Terminal } from '../../terminal/output.ts';
 
 /** What was under a key at some time. */
 interface State {

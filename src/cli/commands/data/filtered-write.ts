@@ -1,13 +1,13 @@
 // `cairn patch`, `cairn update` and `cairn del` with --filter: count the matching keys, ask, and change them.
 
-import { ClientError, FilteredWriteError } from '../../../client/errors.js';
-import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.js';
-import { changedText, ZERO_TOTALS } from '../../../client/management/filtered-write-totals.js';
-import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import { confirm, requireYesOrTerminal } from '../../terminal/questions.js';
-import { withSelection, type SelectionFlags } from './query-options.js';
+import { ClientError, FilteredWriteError } from '../../../client/errors.ts';
+import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.ts';
+import { changedText, ZERO_TOTALS } from '../../../client/management/filtered-write-totals.ts';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.ts';
+import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import { confirm, requireYesOrTerminal } from '../../terminal/questions.ts';
+import { withSelection, type SelectionFlags } from './query-options.ts';
 
 export interface FilterFlags {
   readonly filter?: string;

@@ -1,12 +1,12 @@
 // `cairn get` with several keys. All keys are read from one snapshot, and printed in the order of the arguments.
 
-import { withClient } from '../../connect/connection.js';
-import { NotFoundError, UsageError } from '../../exit-code.js';
-import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { resolveMoment, type Moment } from '../../input/moment-option.js';
-import { entryLine, write, type Terminal } from '../../terminal/output.js';
-import { rawValue } from '../../terminal/raw-lines.js';
-import { printValueTable } from './value-table.js';
+import { withClient } from '../../connect/connection.ts';
+import { NotFoundError, UsageError } from '../../exit-code.ts';
+import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.ts';
+import { resolveMoment, type Moment } from '../../input/moment-option.ts';
+import { entryLine, write, type Terminal } from '../../terminal/output.ts';
+import { rawValue } from '../../terminal/raw-lines.ts';
+import { printValueTable } from './value-table.ts';
 
 export type GetOptions = PrintedKeyOptions & {
   readonly at?: Moment;

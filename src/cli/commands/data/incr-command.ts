@@ -1,17 +1,17 @@
 import type { Command } from 'commander';
-import { incrementRequest } from '../../../client/counters.js';
-import { PatchError, withNameOf } from '../../../client/errors.js';
-import { JSON_TYPE } from '../../../client/fields.js';
-import type { CairnClient, RawEntry } from '../../../client/index.js';
-import { jsonPathTo, parsePath, type PathStep } from '../../../encoding/json/filter/path.js';
-import { findValue } from '../../../encoding/json/find.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import { parsePointer, pointerTo } from '../../../encoding/json/pointer.js';
-import { withClient } from '../../connect/connection.js';
-import { asUsage, UsageError } from '../../exit-code.js';
-import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { positiveSeconds } from '../../input/numbers.js';
-import { writeRecord, type Terminal } from '../../terminal/output.js';
+import { incrementRequest } from '../../../client/counters.ts';
+import { PatchError, withNameOf } from '../../../client/errors.ts';
+import { JSON_TYPE } from '../../../client/fields.ts';
+import type { CairnClient, RawEntry } from '../../../client/index.ts';
+import { jsonPathTo, parsePath, type PathStep } from '../../../encoding/json/filter/path.ts';
+import { findValue } from '../../../encoding/json/find.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
+import { parsePointer, pointerTo } from '../../../encoding/json/pointer.ts';
+import { withClient } from '../../connect/connection.ts';
+import { asUsage, UsageError } from '../../exit-code.ts';
+import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.ts';
+import { positiveSeconds } from '../../input/numbers.ts';
+import { writeRecord, type Terminal } from '../../terminal/output.ts';
 
 type Options = PrintedKeyOptions & { readonly path?: string; readonly ttl?: number };
 

@@ -1,12 +1,12 @@
 import { setTimeout as after } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { IndexJson } from '../../../base/query-json.js';
-import * as calls from '../../../client/management/calls.js';
-import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
-import type { OutputOptions } from '../../connect/connection-options.js';
-import { NotFoundError, NotServingError } from '../../exit-code.js';
-import { write, writeRows, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
+import type { IndexJson } from '../../../base/query-json.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.ts';
+import type { OutputOptions } from '../../connect/connection-options.ts';
+import { NotFoundError, NotServingError } from '../../exit-code.ts';
+import { write, writeRows, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
 
 type Options = OutputOptions & HttpPort;
 

@@ -1,19 +1,19 @@
 import { isUtf8 } from 'node:buffer';
 import { Option, type Command } from 'commander';
-import { encodingOf } from '../../../encoding/import/text-decoder.js';
-import { isJsonType } from '../../../base/media-type.js';
-import { JSON_TYPE } from '../../../client/fields.js';
-import { jsonProblem } from '../../../encoding/codec/json-scan.js';
-import type { PatchOptions, RawEntry } from '../../../client/index.js';
-import { NotTextError, utf8Bytes } from '../../../platform/disk/user-text.js';
-import { withClient } from '../../connect/connection.js';
-import { NotFoundError, UsageError } from '../../exit-code.js';
-import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { fieldsOption } from '../../input/fields-option.js';
-import { QUOTING_HINT, readAll, sourceName } from '../../input/input.js';
-import { momentOption, resolveMoment } from '../../input/moment-option.js';
-import { addPrintedKeyOptions, keyArgument, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { positiveSeconds, wholeNumber } from '../../input/numbers.js';
+import { encodingOf } from '../../../encoding/import/text-decoder.ts';
+import { isJsonType } from '../../../base/media-type.ts';
+import { JSON_TYPE } from '../../../client/fields.ts';
+import { jsonProblem } from '../../../encoding/codec/json-scan.ts';
+import type { PatchOptions, RawEntry } from '../../../client/index.ts';
+import { NotTextError, utf8Bytes } from '../../../platform/disk/user-text.ts';
+import { withClient } from '../../connect/connection.ts';
+import { NotFoundError, UsageError } from '../../exit-code.ts';
+import { addConsistencyOptions } from '../../input/consistency-options.ts';
+import { fieldsOption } from '../../input/fields-option.ts';
+import { QUOTING_HINT, readAll, sourceName } from '../../input/input.ts';
+import { momentOption, resolveMoment } from '../../input/moment-option.ts';
+import { addPrintedKeyOptions, keyArgument, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.ts';
+import { positiveSeconds, wholeNumber } from '../../input/numbers.ts';
 import {
   entryLine,
   jsonObject,
@@ -25,9 +25,9 @@ import {
   writeRecord,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
-import type { FilterFlags } from './filtered-write.js';
-import type { GetOptions } from './get-many.js';
+} from '../../terminal/output.ts';
+import type { FilterFlags } from './filtered-write.ts';
+import type { GetOptions } from './get-many.ts';
 
 type ConditionOptions = PrintedKeyOptions & {
   readonly ifRevision?: number;
@@ -78,7 +78,7 @@ Examples:
     )
     .action(async (key: string, more: string[], options: GetOptions) => {
       if (more.length === 0) return runGet(terminal, key, options);
-      const { runGetMany } = await import('./get-many.js');
+      const { runGetMany } = await import('./get-many.ts');
       return runGetMany(terminal, [key, ...more], options);
     });
   addPrintedKeyOptions(addConsistencyOptions(get));
@@ -165,8 +165,8 @@ function defineChange(command: Command, kind: ChangeKind, terminal: Terminal): C
     if (options.filter === undefined)
       throw new UsageError(`--filter is required; pass --filter '{}' to ${kind} all JSON values`);
     const bytes = await changeBytes(terminal, kind, first, options);
-    const { runFilteredWrite } = await import('./filtered-write.js');
-    const { changeArgument } = await import('../../input/filter-argument.js');
+    const { runFilteredWrite } = await import('./filtered-write.ts');
+    const { changeArgument } = await import('../../input/filter-argument.ts');
     // The change stands beside a filter, so it has the same relaxed syntax.
     const json = changeArgument(bytes.toString(), kind);
     return runFilteredWrite(terminal, options.prefix ?? '', { kind, json }, options);
@@ -223,12 +223,12 @@ Nodes keep old versions for 10 minutes, or as long as their --history-window say
       checkSelection('del', key, options);
       if (key !== undefined) return runDelete(terminal, key, options);
       if (options.filter !== undefined) {
-        const { runFilteredWrite } = await import('./filtered-write.js');
+        const { runFilteredWrite } = await import('./filtered-write.ts');
         return runFilteredWrite(terminal, options.prefix ?? '', { kind: 'delete' }, options);
       }
       const given = options.prefix === undefined ? new Uint8Array(0) : keyArgument(options.prefix, options);
       // Loads a library for the progress that other commands have no use for.
-      const { runDeleteRange } = await import('./delete-range.js');
+      const { runDeleteRange } = await import('./delete-range.ts');
       return runDeleteRange(terminal, given, options);
     });
   addPrintedKeyOptions(del);
@@ -291,7 +291,7 @@ async function runGet(terminal: Terminal, text: string, options: GetOptions): Pr
     // JSON is text, which ends with a line break. Other bytes are printed as they are.
     if (entry.contentType === 'application/json') await write(terminal, '\n');
   } else if (options.output === 'table') {
-    const { printValueTable } = await import('./value-table.js');
+    const { printValueTable } = await import('./value-table.ts');
     await printValueTable(terminal, [{ ...entry, keyBytes: key }], { showsExpiry: true });
   } else await write(terminal, entryLine(key, entry));
 }

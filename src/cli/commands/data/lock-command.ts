@@ -1,14 +1,14 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { Option, type Command } from 'commander';
-import type { HeldLock } from '../../../client/index.js';
-import { endSignals, hasControllingTerminal } from '../../../platform/process/signals.js';
-import { ChildCommand, codeOfSignal, CommandError } from '../../process/child-command.js';
-import { withClient } from '../../connect/connection.js';
-import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, messageOf, ReportedError } from '../../exit-code.js';
-import { seconds } from '../../input/numbers.js';
-import { colour, say, warn, type Terminal } from '../../terminal/output.js';
+import type { HeldLock } from '../../../client/index.ts';
+import { endSignals, hasControllingTerminal } from '../../../platform/process/signals.ts';
+import { ChildCommand, codeOfSignal, CommandError } from '../../process/child-command.ts';
+import { withClient } from '../../connect/connection.ts';
+import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.ts';
+import { EXIT_CODES, messageOf, ReportedError } from '../../exit-code.ts';
+import { seconds } from '../../input/numbers.ts';
+import { colour, say, warn, type Terminal } from '../../terminal/output.ts';
 
 type Options = ConnectionOptions & {
   readonly ttl: number;

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import type { RawKeyVersion } from '../../../client/index.js';
-import { withClient } from '../../connect/connection.js';
-import { NotFoundError } from '../../exit-code.js';
-import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { entryMembers, jsonObject, keyMembers, say, timeOf, valueCell, type Terminal } from '../../terminal/output.js';
-import { printLines, printTable } from '../../terminal/streamed-output.js';
-import { rawValue } from '../../terminal/raw-lines.js';
+import type { RawKeyVersion } from '../../../client/index.ts';
+import { withClient } from '../../connect/connection.ts';
+import { NotFoundError } from '../../exit-code.ts';
+import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { entryMembers, jsonObject, keyMembers, say, timeOf, valueCell, type Terminal } from '../../terminal/output.ts';
+import { printLines, printTable } from '../../terminal/streamed-output.ts';
+import { rawValue } from '../../terminal/raw-lines.ts';
 
 type Options = PrintedKeyOptions & { readonly limit?: number };
 

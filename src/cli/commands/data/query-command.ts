@@ -1,12 +1,12 @@
 import { Option, type Command } from 'commander';
-import { rawQueryPage } from '../../../client/bulk.js';
-import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
-import { fieldsOption } from '../../input/fields-option.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { repeated } from '../../input/repeated-flags.js';
-import type { Terminal } from '../../terminal/output.js';
-import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
-import { AFTER_HELP, printItems, printPage } from './range-command.js';
+import { rawQueryPage } from '../../../client/bulk.ts';
+import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.ts';
+import { fieldsOption } from '../../input/fields-option.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { repeated } from '../../input/repeated-flags.ts';
+import type { Terminal } from '../../terminal/output.ts';
+import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.ts';
+import { AFTER_HELP, printItems, printPage } from './range-command.ts';
 
 type Options = SelectionFlags & {
   readonly sort?: readonly string[];

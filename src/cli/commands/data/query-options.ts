@@ -1,19 +1,19 @@
 // What `cairn query` and `cairn aggregate` share.
 
 import { Option, type Command } from 'commander';
-import { shellWord } from '../../../encoding/text/shell-word.js';
-import { QueryError, type CairnClient, type Explanation, type IndexDefinition } from '../../../client/index.js';
-import type { SelectionOptions } from '../../../client/query-types.js';
-import { commandName } from '../../command-name.js';
-import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.js';
-import { withClient } from '../../connect/connection.js';
-import { UsageError } from '../../exit-code.js';
-import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { readFilter } from '../../input/filter-argument.js';
-import { momentOption, type Moment } from '../../input/moment-option.js';
-import { positiveSeconds } from '../../input/numbers.js';
-import { printable, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
-import { selectKeys } from './range-command.js';
+import { shellWord } from '../../../encoding/text/shell-word.ts';
+import { QueryError, type CairnClient, type Explanation, type IndexDefinition } from '../../../client/index.ts';
+import type { SelectionOptions } from '../../../client/query-types.ts';
+import { commandName } from '../../command-name.ts';
+import type { ConnectionOptions, OutputOptions } from '../../connect/connection-options.ts';
+import { withClient } from '../../connect/connection.ts';
+import { UsageError } from '../../exit-code.ts';
+import { addConsistencyOptions } from '../../input/consistency-options.ts';
+import { readFilter } from '../../input/filter-argument.ts';
+import { momentOption, type Moment } from '../../input/moment-option.ts';
+import { positiveSeconds } from '../../input/numbers.ts';
+import { printable, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.ts';
+import { selectKeys } from './range-command.ts';
 
 export type SelectionFlags = ConnectionOptions &
   OutputOptions & {

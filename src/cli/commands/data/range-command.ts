@@ -1,26 +1,26 @@
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import { groupOf } from '../../../base/key-groups.js';
-import { immediateSuccessor, successorOfPrefix } from '../../../base/key-ranges.js';
-import { rawRangePage } from '../../../client/bulk.js';
-import { CALL_OPTIONS, checkMembers } from '../../../client/check-options.js';
-import { JSON_TYPE } from '../../../client/fields.js';
-import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
-import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.js';
-import { withClient } from '../../connect/connection.js';
+import { groupOf } from '../../../base/key-groups.ts';
+import { immediateSuccessor, successorOfPrefix } from '../../../base/key-ranges.ts';
+import { rawRangePage } from '../../../client/bulk.ts';
+import { CALL_OPTIONS, checkMembers } from '../../../client/check-options.ts';
+import { JSON_TYPE } from '../../../client/fields.ts';
+import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.ts';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.ts';
+import { withClient } from '../../connect/connection.ts';
 import {
   addConnectionOptions,
   addOutputOption,
   type ConnectionOptions,
   type OutputOptions,
-} from '../../connect/connection-options.js';
-import { UsageError } from '../../exit-code.js';
-import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { fieldsOption } from '../../input/fields-option.js';
-import { momentOption, resolveMoment, type Moment } from '../../input/moment-option.js';
-import { repeated } from '../../input/repeated-flags.js';
-import { wholeNumber } from '../../input/numbers.js';
+} from '../../connect/connection-options.ts';
+import { UsageError } from '../../exit-code.ts';
+import { addConsistencyOptions } from '../../input/consistency-options.ts';
+import { fieldsOption } from '../../input/fields-option.ts';
+import { momentOption, resolveMoment, type Moment } from '../../input/moment-option.ts';
+import { repeated } from '../../input/repeated-flags.ts';
+import { wholeNumber } from '../../input/numbers.ts';
 import {
   entryMembers,
   jsonObject,
@@ -31,10 +31,10 @@ import {
   warn,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
-import { printLines, printTable } from '../../terminal/streamed-output.js';
-import { rawKey, rawValue } from '../../terminal/raw-lines.js';
-import { printValueTable } from './value-table.js';
+} from '../../terminal/output.ts';
+import { printLines, printTable } from '../../terminal/streamed-output.ts';
+import { rawKey, rawValue } from '../../terminal/raw-lines.ts';
+import { printValueTable } from './value-table.ts';
 
 /** Selects the keys and the read timestamp. */
 export type KeysOptions = ConnectionOptions & {

@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
-import type { InvalidValue, SchemaEntry, SchemaReport } from '../../../client/management/bodies.js';
-import * as calls from '../../../client/management/calls.js';
-import { callHttp } from '../../connect/call-http.js';
-import { addHttpOptions, callHttpPort, fetchAnswer, httpPort, type HttpPort } from '../../connect/call-management.js';
-import type { OutputOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { readJson } from '../../input/input.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { cell, printable, say, warn, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { schemaTypes, typeName, type Json } from './schema-types.js';
+import type { InvalidValue, SchemaEntry, SchemaReport } from '../../../client/management/bodies.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { callHttp } from '../../connect/call-http.ts';
+import { addHttpOptions, callHttpPort, fetchAnswer, httpPort, type HttpPort } from '../../connect/call-management.ts';
+import type { OutputOptions } from '../../connect/connection-options.ts';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.ts';
+import { readJson } from '../../input/input.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { cell, printable, say, warn, write, writeRows, type Terminal } from '../../terminal/output.ts';
+import { schemaTypes, typeName, type Json } from './schema-types.ts';
 
 type Options = OutputOptions & HttpPort;
 type SetOptions = Options & { readonly warn?: true; readonly schemaVersion?: number };

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { rangeText } from '../../../base/key-text.js';
+import { rangeText } from '../../../base/key-text.ts';
 import type {
   RawEntry,
   RawTxnResult,
@@ -8,19 +8,19 @@ import type {
   TxnOperation,
   TxnRangeCompare,
   TxnRequest,
-} from '../../../client/index.js';
-import { JsonScanner } from '../../../encoding/codec/json-scan.js';
-import { parseTxn } from '../../../server/api/http/request/txn-json.js';
-import type { Compare, Put, Txn, TxnOperation as Operation } from '../../../database/commands/command.js';
-import { withClient } from '../../connect/connection.js';
+} from '../../../client/index.ts';
+import { JsonScanner } from '../../../encoding/codec/json-scan.ts';
+import { parseTxn } from '../../../server/api/http/request/txn-json.ts';
+import type { Compare, Put, Txn, TxnOperation as Operation } from '../../../database/commands/command.ts';
+import { withClient } from '../../connect/connection.ts';
 import {
   addConnectionOptions,
   addOutputOption,
   type ConnectionOptions,
   type OutputOptions,
-} from '../../connect/connection-options.js';
-import { asUsage, EXIT_CODES, ReportedError } from '../../exit-code.js';
-import { readText, sayIfTyped } from '../../input/input.js';
+} from '../../connect/connection-options.ts';
+import { asUsage, EXIT_CODES, ReportedError } from '../../exit-code.ts';
+import { readText, sayIfTyped } from '../../input/input.ts';
 import {
   entryMembers,
   jsonObject,
@@ -31,8 +31,8 @@ import {
   valueCell,
   write,
   type Terminal,
-} from '../../terminal/output.js';
-import { rawValue } from '../../terminal/raw-lines.js';
+} from '../../terminal/output.ts';
+import { rawValue } from '../../terminal/raw-lines.ts';
 
 type Options = ConnectionOptions & OutputOptions;
 

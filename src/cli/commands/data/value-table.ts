@@ -1,10 +1,10 @@
 // `-o table` for stored values: a row for each key, and a column for each top-level member.
 
-import type { RawRangeItem } from '../../../client/index.js';
-import { columnsOf, MAX_COLUMNS, quotedIfAmbiguous } from '../../../encoding/text/table-columns.js';
-import { cell, keyCell, table, valueCell, warn, write, type Terminal } from '../../terminal/output.js';
-import { TABLE_ROWS } from '../../terminal/streamed-output.js';
-import { membersOf, stringOf } from '../transfer/import/json-members.js';
+import type { RawRangeItem } from '../../../client/index.ts';
+import { columnsOf, MAX_COLUMNS, quotedIfAmbiguous } from '../../../encoding/text/table-columns.ts';
+import { cell, keyCell, table, valueCell, warn, write, type Terminal } from '../../terminal/output.ts';
+import { TABLE_ROWS } from '../../terminal/streamed-output.ts';
+import { membersOf, stringOf } from '../transfer/import/json-members.ts';
 
 interface Row {
   readonly leading: readonly string[];

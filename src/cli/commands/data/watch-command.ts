@@ -1,22 +1,22 @@
 import { Option, type Command } from 'commander';
-import { wallMsAt } from '../../../base/clock-steps.js';
-import { MAX_PROGRESS_SECONDS } from '../../../base/times.js';
-import { clusterClockSteps } from '../../terminal/cluster-times.js';
+import { wallMsAt } from '../../../base/clock-steps.ts';
+import { MAX_PROGRESS_SECONDS } from '../../../base/times.ts';
+import { clusterClockSteps } from '../../terminal/cluster-times.ts';
 import {
   HistoryGoneError,
   type CairnClient,
   type RawFilteredWatchEvent,
   type FilteredWatchOptions,
-} from '../../../client/index.js';
-import { withClient } from '../../connect/connection.js';
-import { filterArgument } from '../../input/filter-argument.js';
-import { onEndSignals } from '../../process/end-signals.js';
-import { EXIT_CODES, UsageError } from '../../exit-code.js';
-import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { fieldsOption } from '../../input/fields-option.js';
-import { momentOption, pastMoment, revisionOf, type Moment } from '../../input/moment-option.js';
-import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { seconds, wholeNumber } from '../../input/numbers.js';
+} from '../../../client/index.ts';
+import { withClient } from '../../connect/connection.ts';
+import { filterArgument } from '../../input/filter-argument.ts';
+import { onEndSignals } from '../../process/end-signals.ts';
+import { EXIT_CODES, UsageError } from '../../exit-code.ts';
+import { addConsistencyOptions } from '../../input/consistency-options.ts';
+import { fieldsOption } from '../../input/fields-option.ts';
+import { momentOption, pastMoment, revisionOf, type Moment } from '../../input/moment-option.ts';
+import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.ts';
+import { seconds, wholeNumber } from '../../input/numbers.ts';
 import {
   cell,
   colour,
@@ -31,8 +31,8 @@ import {
   warn,
   write,
   type Terminal,
-} from '../../terminal/output.js';
-import { rawKey, rawValue } from '../../terminal/raw-lines.js';
+} from '../../terminal/output.ts';
+import { rawKey, rawValue } from '../../terminal/raw-lines.ts';
 
 type Options = PrintedKeyOptions & {
   readonly key?: string;

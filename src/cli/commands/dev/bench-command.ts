@@ -4,12 +4,12 @@ import {
   addOutputOption,
   type ConnectionOptions,
   type OutputOptions,
-} from '../../connect/connection-options.js';
-import { binaryTargets, httpTargets, type LoadTarget } from './load-targets.js';
-import { runLoad, type LoadPlan } from './load.js';
-import { positiveNumber, positiveSeconds, wholeNumber } from '../../input/numbers.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
+} from '../../connect/connection-options.ts';
+import { binaryTargets, httpTargets, type LoadTarget } from './load-targets.ts';
+import { runLoad, type LoadPlan } from './load.ts';
+import { positiveNumber, positiveSeconds, wholeNumber } from '../../input/numbers.ts';
+import { say, writeRows, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
 
 type Options = ConnectionOptions &
   OutputOptions & {

@@ -1,12 +1,12 @@
 import { Agent, request } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import { CairnClient } from '../../../client/index.js';
-import { clientAccess, type ClientTlsOptions } from '../../connect/client-tls.js';
-import type { ConnectionOptions } from '../../connect/connection-options.js';
-import { NotServingError, UsageError } from '../../exit-code.js';
-import { currentToken, httpsTrust, NO_CLIENT_CERTIFICATE } from '../../connect/fetch-node.js';
-import type { AccessOptions } from '../../connect/token-option.js';
-import { errorMessage } from '../../../base/error-message.js';
+import { CairnClient } from '../../../client/index.ts';
+import { clientAccess, type ClientTlsOptions } from '../../connect/client-tls.ts';
+import type { ConnectionOptions } from '../../connect/connection-options.ts';
+import { NotServingError, UsageError } from '../../exit-code.ts';
+import { currentToken, httpsTrust, NO_CLIENT_CERTIFICATE } from '../../connect/fetch-node.ts';
+import type { AccessOptions } from '../../connect/token-option.ts';
+import { errorMessage } from '../../../base/error-message.ts';
 
 /** One connection that load goes through. */
 export interface LoadTarget {

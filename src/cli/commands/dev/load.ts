@@ -1,7 +1,7 @@
 import { build, type Histogram } from 'hdr-histogram-js';
 import { setTimeout as after } from 'node:timers/promises';
-import { messageOf } from '../../exit-code.js';
-import type { LoadTarget } from './load-targets.js';
+import { messageOf } from '../../exit-code.ts';
+import type { LoadTarget } from './load-targets.ts';
 
 export interface LoadPlan {
   readonly op: 'get' | 'put' | 'mixed';

@@ -1,19 +1,19 @@
 import { Option, type Command } from 'commander';
-import { shellWord } from '../../../encoding/text/shell-word.js';
-import { neverBlock, openLineOutput } from '../../../platform/process/line-output.js';
-import { commandName } from '../../command-name.js';
-import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
-import { endSignals } from '../../../platform/process/signals.js';
-import { limitExitWait, onEndSignals } from '../../process/end-signals.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { colour, write, writeRows, type Terminal } from '../../terminal/output.js';
-import { enableEtcd, etcdExamples } from './playground/etcd.js';
-import { openHome, type Home } from './playground/home.js';
-import { Playground, type PlaygroundNode } from './playground/playground.js';
-import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.js';
-import { zoneList } from './playground/zones.js';
-import { asWrittenTo } from '../../terminal/terminal-guard.js';
-import { ListOption } from '../../input/repeated-flags.js';
+import { shellWord } from '../../../encoding/text/shell-word.ts';
+import { neverBlock, openLineOutput } from '../../../platform/process/line-output.ts';
+import { commandName } from '../../command-name.ts';
+import { addOutputOption, type OutputOptions } from '../../connect/connection-options.ts';
+import { endSignals } from '../../../platform/process/signals.ts';
+import { limitExitWait, onEndSignals } from '../../process/end-signals.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { colour, write, writeRows, type Terminal } from '../../terminal/output.ts';
+import { enableEtcd, etcdExamples } from './playground/etcd.ts';
+import { openHome, type Home } from './playground/home.ts';
+import { Playground, type PlaygroundNode } from './playground/playground.ts';
+import { admitAdministrator, makeCertificates, passwordIn, type Administrator } from './playground/secure.ts';
+import { zoneList } from './playground/zones.ts';
+import { asWrittenTo } from '../../terminal/terminal-guard.ts';
+import { ListOption } from '../../input/repeated-flags.ts';
 
 type Options = OutputOptions & {
   readonly nodes?: string;

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { ReportedError } from '../../exit-code.js';
-import type { Terminal } from '../../terminal/output.js';
+import { ReportedError } from '../../exit-code.ts';
+import type { Terminal } from '../../terminal/output.ts';
 
 /** Built from sim/, and published with the command. */
 const SIMULATOR = new URL('../../../../sim/main.js', import.meta.url);

@@ -1,32 +1,32 @@
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import type { NodeAnswers } from '../../../base/cluster-json.js';
+import type { NodeAnswers } from '../../../base/cluster-json.ts';
 import {
   MAX_LARGEST_VALUES,
   MAX_SIZE_GROUPS,
   type DiskUsageJson,
   type SizesJson,
   type SizesLine,
-} from '../../../base/diagnosis-json.js';
-import { errorMessage } from '../../../base/error-message.js';
-import { sizeText } from '../../../client/management/size-text.js';
-import { getDiskUsage, getSizes, type Call } from '../../../client/management/calls.js';
-import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../../client/management/diagnosis-text.js';
-import { callHttp, errorOfProblem } from '../../connect/call-http.js';
+} from '../../../base/diagnosis-json.ts';
+import { errorMessage } from '../../../base/error-message.ts';
+import { sizeText } from '../../../client/management/size-text.ts';
+import { getDiskUsage, getSizes, type Call } from '../../../client/management/calls.ts';
+import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../../client/management/diagnosis-text.ts';
+import { callHttp, errorOfProblem } from '../../connect/call-http.ts';
 import {
   addManagementOptions,
   callManagement,
   isForbidden,
   managementPort,
   type ManagementOptions,
-} from '../../connect/call-management.js';
-import { NotServingError, UsageError } from '../../exit-code.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { repeated } from '../../input/repeated-flags.js';
-import { printable, rawRows, say, table, warn, write, type Terminal } from '../../terminal/output.js';
-import { startProgress, type Progress } from '../../terminal/progress.js';
-import { warnOfUnreachable } from './node-answers.js';
+} from '../../connect/call-management.ts';
+import { NotServingError, UsageError } from '../../exit-code.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { repeated } from '../../input/repeated-flags.ts';
+import { printable, rawRows, say, table, warn, write, type Terminal } from '../../terminal/output.ts';
+import { startProgress, type Progress } from '../../terminal/progress.ts';
+import { warnOfUnreachable } from './node-answers.ts';
 
 type Options = ManagementOptions & {
   readonly delimiter: string;

@@ -1,5 +1,5 @@
-import type { NodeAnswers } from '../../../base/cluster-json.js';
-import { printable, warn, type Terminal } from '../../terminal/output.js';
+import type { NodeAnswers } from '../../../base/cluster-json.ts';
+import { printable, warn, type Terminal } from '../../terminal/output.ts';
 
 export function unreachableLines({ unreachable }: Pick<NodeAnswers<never>, 'unreachable'>): string[] {
   return unreachable.map(({ id, reason }) => printable(`node ${id} is missing from this report: ${reason}`));

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { listSlowRequests } from '../../../client/management/calls.js';
-import { HIDDEN_NOTE, slowPlan, slowSubject, slowUser } from '../../../client/management/diagnosis-text.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
-import { warnOfUnreachable } from './node-answers.js';
+import { listSlowRequests } from '../../../client/management/calls.ts';
+import { HIDDEN_NOTE, slowPlan, slowSubject, slowUser } from '../../../client/management/diagnosis-text.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { say, writeRows, type Terminal } from '../../terminal/output.ts';
+import { warnOfUnreachable } from './node-answers.ts';
 
 const TABLE_ROWS = 20;
 const HEADER = ['TIME', 'NODE', 'MS', 'CALL', 'STATUS', 'USER', 'ADDRESS', 'KEY', 'PLAN'];

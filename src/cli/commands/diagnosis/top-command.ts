@@ -7,17 +7,17 @@ import {
   type LoadCounts,
   type LoadEntry,
   type LoadJson,
-} from '../../../base/diagnosis-json.js';
-import { sizeText } from '../../../client/management/size-text.js';
-import { observeLoad } from '../../../client/management/calls.js';
-import { HIDDEN, HIDDEN_NOTE, LOAD_TITLES, loadName, rateText } from '../../../client/management/diagnosis-text.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { NotServingError, UsageError } from '../../exit-code.js';
-import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.js';
-import { cell, clipToWidth, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.js';
-import { ownSequence } from '../../terminal/terminal-guard.js';
+} from '../../../base/diagnosis-json.ts';
+import { sizeText } from '../../../client/management/size-text.ts';
+import { observeLoad } from '../../../client/management/calls.ts';
+import { HIDDEN, HIDDEN_NOTE, LOAD_TITLES, loadName, rateText } from '../../../client/management/diagnosis-text.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
+import { NotServingError, UsageError } from '../../exit-code.ts';
+import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.ts';
+import { cell, clipToWidth, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.ts';
+import { ownSequence } from '../../terminal/terminal-guard.ts';
 import { setTimeout as after } from 'node:timers/promises';
-import { unreachableLines, warnOfUnreachable } from './node-answers.js';
+import { unreachableLines, warnOfUnreachable } from './node-answers.ts';
 
 type Options = ManagementOptions & { readonly duration?: number; readonly limit?: number; readonly once?: true };
 

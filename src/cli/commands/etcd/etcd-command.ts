@@ -1,9 +1,9 @@
 import { Option, type Command } from 'commander';
-import type { EtcdStatusJson } from '../../../base/etcd-json.js';
-import * as calls from '../../../client/management/calls.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
-import { defineEtcdImport } from './import/import-command.js';
+import type { EtcdStatusJson } from '../../../base/etcd-json.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
+import { say, writeRows, type Terminal } from '../../terminal/output.ts';
+import { defineEtcdImport } from './import/import-command.ts';
 
 export function defineEtcd(etcd: Command, terminal: Terminal): void {
   etcd.addHelpText(

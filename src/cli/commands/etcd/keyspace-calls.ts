@@ -1,15 +1,15 @@
 // The calls with which a restore or an import reaches the etcd keyspace. They use the binary protocol, so the nodes
 // need no etcd port, and the command needs no second address.
 
-import { ETCD_STATE } from '../../../base/etcd-keys.js';
-import { CALLS_OF, NO_OPTIONS } from '../../../client/calls.js';
-import { ClientError } from '../../../client/errors.js';
-import { NO_BYTES, wanted } from '../../../client/fields.js';
-import type { CairnClient } from '../../../client/index.js';
-import type { EtcdReason } from '../../../database/commands/etcd/errors.js';
-import { encodeRequestFrame, type RequestFields } from '../../../encoding/codec/client-protocol.js';
-import type { EtcdResult, EtcdWrite, TxnRequest } from '../../../encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.js';
+import { ETCD_STATE } from '../../../base/etcd-keys.ts';
+import { CALLS_OF, NO_OPTIONS } from '../../../client/calls.ts';
+import { ClientError } from '../../../client/errors.ts';
+import { NO_BYTES, wanted } from '../../../client/fields.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import type { EtcdReason } from '../../../database/commands/etcd/errors.ts';
+import { encodeRequestFrame, type RequestFields } from '../../../encoding/codec/client-protocol.ts';
+import type { EtcdResult, EtcdWrite, TxnRequest } from '../../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
 
 /** The write has a session slot, so a first attempt that arrives after its retry changes nothing. */
 export function writeEtcd(client: CairnClient, write: Fields<EtcdWrite>): Promise<EtcdResult> {

@@ -1,9 +1,9 @@
 // `cairn restore --prefix --at` makes keys what they were at a past revision. During an import, the etcd keyspace was
 // an incomplete copy, so restoring that revision would delete the keys that the import copied later.
 
-import { ETCD_STATE } from '../../../base/etcd-keys.js';
-import { AuthError, ConflictError, type CairnClient } from '../../../client/index.js';
-import { timeOf, warn, type Terminal } from '../../terminal/output.js';
+import { ETCD_STATE } from '../../../base/etcd-keys.ts';
+import { AuthError, ConflictError, type CairnClient } from '../../../client/index.ts';
+import { timeOf, warn, type Terminal } from '../../terminal/output.ts';
 
 /** The start of `stateValue` during an import. Before the keyspace was enabled, the key could have any value. */
 const IMPORTING = /^\{"compactRevision":\d+,"import":/;

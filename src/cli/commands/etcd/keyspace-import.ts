@@ -1,14 +1,14 @@
 // An import skips the state and the leases of the etcd keyspace. The line of the state sorts before all etcd keys,
 // which lets the import enable the keyspace in time.
 
-import { ClientError } from '../../../client/errors.js';
-import type { CairnClient } from '../../../client/index.js';
-import { reservedKind } from '../../../encoding/import/reserved-keys.js';
-import { messageOf } from '../../exit-code.js';
-import { say, warn, type Terminal } from '../../terminal/output.js';
-import type { Line } from '../transfer/operation-sender.js';
-import { PlainLine } from '../transfer/plain-line.js';
-import { enableKeyspace, keyspaceRevision } from './keyspace-calls.js';
+import { ClientError } from '../../../client/errors.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import { reservedKind } from '../../../encoding/import/reserved-keys.ts';
+import { messageOf } from '../../exit-code.ts';
+import { say, warn, type Terminal } from '../../terminal/output.ts';
+import type { Line } from '../transfer/operation-sender.ts';
+import { PlainLine } from '../transfer/plain-line.ts';
+import { enableKeyspace, keyspaceRevision } from './keyspace-calls.ts';
 
 const OPEN_BRACE = 0x7b;
 

@@ -6,22 +6,22 @@
 // A backup from the time of an import has an incomplete copy. The restore then writes its keys as a run of that import,
 // and leaves the keyspace closed. `cairn etcd import --finish` deletes surplus keys and copies the leases.
 
-import { startsWith } from '../../../base/bytes.js';
-import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../../base/etcd-keys.js';
-import { ALL_KEYS, immediateSuccessor, without, type KeyRange } from '../../../base/key-ranges.js';
-import { REVISIONS_PER_MS } from '../../../base/times.js';
-import type { CairnClient } from '../../../client/index.js';
-import { etcdError } from '../../../database/commands/etcd/errors.js';
-import { etcdKeyOf, leaseIdOf, NO_LEASE, type UnfinishedImport } from '../../../database/commands/etcd/layout.js';
-import { MIN_LEASE_SECONDS } from '../../../database/commands/etcd/leases.js';
-import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import { storedType } from '../../../encoding/codec/stored-type.js';
-import type { PastItem, PastValue } from '../../../streams/backup/format/file-reader.js';
-import type { Difference } from '../../../streams/backup/restore/differences.js';
-import { allPages, type PastState } from '../../../streams/backup/restore/past-state.js';
-import { missingRight, UsageError } from '../../exit-code.js';
-import { revisionNow } from '../backup/present-keys.js';
-import { Target } from './import/target.js';
+import { startsWith } from '../../../base/bytes.ts';
+import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../../base/etcd-keys.ts';
+import { ALL_KEYS, immediateSuccessor, without, type KeyRange } from '../../../base/key-ranges.ts';
+import { REVISIONS_PER_MS } from '../../../base/times.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import { etcdError } from '../../../database/commands/etcd/errors.ts';
+import { etcdKeyOf, leaseIdOf, NO_LEASE, type UnfinishedImport } from '../../../database/commands/etcd/layout.ts';
+import { MIN_LEASE_SECONDS } from '../../../database/commands/etcd/leases.ts';
+import type { LeaseId } from '../../../encoding/codec/etcd-messages.ts';
+import { storedType } from '../../../encoding/codec/stored-type.ts';
+import type { PastItem, PastValue } from '../../../streams/backup/format/file-reader.ts';
+import type { Difference } from '../../../streams/backup/restore/differences.ts';
+import { allPages, type PastState } from '../../../streams/backup/restore/past-state.ts';
+import { missingRight, UsageError } from '../../exit-code.ts';
+import { revisionNow } from '../backup/present-keys.ts';
+import { Target } from './import/target.ts';
 import {
   enableKeyspace,
   keyspaceRevision,
@@ -29,7 +29,7 @@ import {
   throwUnless,
   writeEtcd,
   type KeyspaceState,
-} from './keyspace-calls.js';
+} from './keyspace-calls.ts';
 
 const GRANTS_AT_ONCE = 500;
 const STATE_RANGE: KeyRange = { startKey: ETCD_STATE, endKey: immediateSuccessor(ETCD_STATE) };

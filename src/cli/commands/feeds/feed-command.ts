@@ -1,8 +1,8 @@
 import { Option, type Command } from 'commander';
-import { isoTime } from '../../../base/times.js';
-import { ConflictError } from '../../../client/errors.js';
-import type { FeedChange } from '../../../client/management/bodies.js';
-import * as calls from '../../../client/management/calls.js';
+import { isoTime } from '../../../base/times.ts';
+import { ConflictError } from '../../../client/errors.ts';
+import type { FeedChange } from '../../../client/management/bodies.ts';
+import * as calls from '../../../client/management/calls.ts';
 import {
   addManagementOptions,
   callManagement,
@@ -13,14 +13,14 @@ import {
   type Answer,
   type ManagementOptions,
   type ManagementPort,
-} from '../../connect/call-management.js';
-import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { filterArgument } from '../../input/filter-argument.js';
-import { momentOption, type Moment } from '../../input/moment-option.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';
-import { batchText, printFeed, printList, sinkText, type FeedAnswer } from './print-feeds.js';
-import { addSinkOptions, changesSink, mayHaveSecret, sinkOf, type SinkOptions } from './sink-options.js';
+} from '../../connect/call-management.ts';
+import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.ts';
+import { filterArgument } from '../../input/filter-argument.ts';
+import { momentOption, type Moment } from '../../input/moment-option.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.ts';
+import { batchText, printFeed, printList, sinkText, type FeedAnswer } from './print-feeds.ts';
+import { addSinkOptions, changesSink, mayHaveSecret, sinkOf, type SinkOptions } from './sink-options.ts';
 
 type StartOptions = ManagementOptions & { readonly since?: Moment; readonly initial?: true };
 type SkipOptions = ManagementOptions & { readonly batch?: string };

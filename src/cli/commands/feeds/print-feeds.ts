@@ -4,9 +4,9 @@ import type {
   FeedListJson,
   ShownSinkJson,
   StoredFeedJson,
-} from '../../../base/feed-json.js';
-import { durationText } from '../../../client/management/duration-text.js';
-import type { Answer } from '../../connect/call-management.js';
+} from '../../../base/feed-json.ts';
+import { durationText } from '../../../client/management/duration-text.ts';
+import type { Answer } from '../../connect/call-management.ts';
 import {
   labelled,
   printable,
@@ -18,9 +18,9 @@ import {
   write,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
-import { membersOf } from '../transfer/import/json-members.js';
-import { sinkAddress } from './sink-options.js';
+} from '../../terminal/output.ts';
+import { membersOf } from '../transfer/import/json-members.ts';
+import { sinkAddress } from './sink-options.ts';
 
 export type FeedAnswer = Answer<StoredFeedJson>;
 

@@ -5,11 +5,11 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import type { HeadersJson, ShownSinkJson, SinkJson } from '../../../base/feed-json.js';
-import { readTextFile } from '../../../platform/disk/user-text.js';
-import { readToken } from '../../connect/token-option.js';
-import { messageOf, UsageError } from '../../exit-code.js';
-import { warn, type Terminal } from '../../terminal/output.js';
+import type { HeadersJson, ShownSinkJson, SinkJson } from '../../../base/feed-json.ts';
+import { readTextFile } from '../../../platform/disk/user-text.ts';
+import { readToken } from '../../connect/token-option.ts';
+import { messageOf, UsageError } from '../../exit-code.ts';
+import { warn, type Terminal } from '../../terminal/output.ts';
 import {
   addSseOptions,
   addTargetOptions,
@@ -17,7 +17,7 @@ import {
   sseOf,
   type BackupTargetOptions,
   type SseOptions,
-} from '../backup/backup-target.js';
+} from '../backup/backup-target.ts';
 
 export interface SinkOptions extends BackupTargetOptions, SseOptions {
   readonly to?: string;

@@ -1,16 +1,16 @@
 import type { Command } from 'commander';
-import { REWOUND, type MirrorStatusJson } from '../../../base/mirror-json.js';
-import { NO_BACKUP } from '../../../base/promotion-json.js';
-import * as calls from '../../../client/management/calls.js';
-import { durationText } from '../../../client/management/duration-text.js';
+import { REWOUND, type MirrorStatusJson } from '../../../base/mirror-json.ts';
+import { NO_BACKUP } from '../../../base/promotion-json.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { durationText } from '../../../client/management/duration-text.ts';
 import {
   addManagementOptions,
   callManagement,
   checkedName,
   fetchClockSteps,
   type ManagementOptions,
-} from '../../connect/call-management.js';
-import { EXIT_CODES, NotServingError, ReportedError, UsageError } from '../../exit-code.js';
+} from '../../connect/call-management.ts';
+import { EXIT_CODES, NotServingError, ReportedError, UsageError } from '../../exit-code.ts';
 import {
   labelled,
   printable,
@@ -22,8 +22,8 @@ import {
   writeOutcome,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
-import { confirm } from '../../terminal/questions.js';
+} from '../../terminal/output.ts';
+import { confirm } from '../../terminal/questions.ts';
 
 type PromoteOptions = ManagementOptions & { readonly force?: true; readonly yes?: true };
 

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import type { Call } from '../../../client/management/calls.js';
+import type { Call } from '../../../client/management/calls.ts';
 import type {
   InputSpec,
   ModelJson,
@@ -7,14 +7,14 @@ import type {
   PredictionJson,
   PushJson,
   TensorSpec,
-} from '../../../plugins/models/model-json.js';
-import { MissingRouteError } from '../../connect/call-http.js';
-import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
-import type { OutputOptions } from '../../connect/connection-options.js';
-import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
-import { checkJsonArgument, isTyped, readAll, readJson, sourceName } from '../../input/input.js';
-import { wholeNumber } from '../../input/numbers.js';
-import { repeated } from '../../input/repeated-flags.js';
+} from '../../../plugins/models/model-json.ts';
+import { MissingRouteError } from '../../connect/call-http.ts';
+import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.ts';
+import type { OutputOptions } from '../../connect/connection-options.ts';
+import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.ts';
+import { checkJsonArgument, isTyped, readAll, readJson, sourceName } from '../../input/input.ts';
+import { wholeNumber } from '../../input/numbers.ts';
+import { repeated } from '../../input/repeated-flags.ts';
 import {
   printable,
   say,
@@ -24,7 +24,7 @@ import {
   writeRows,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
+} from '../../terminal/output.ts';
 
 type Options = OutputOptions & HttpPort;
 type PushOptions = Options & { readonly input?: readonly string[] };

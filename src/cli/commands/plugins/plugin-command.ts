@@ -1,8 +1,8 @@
 import { Option, type Command } from 'commander';
-import type { PluginJson, PluginsJson } from '../../../base/plugin-json.js';
-import * as calls from '../../../client/management/calls.js';
-import { durationText } from '../../../client/management/duration-text.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import type { PluginJson, PluginsJson } from '../../../base/plugin-json.ts';
+import * as calls from '../../../client/management/calls.ts';
+import { durationText } from '../../../client/management/duration-text.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.ts';
 import {
   printable,
   say,
@@ -12,7 +12,7 @@ import {
   writeRows,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
+} from '../../terminal/output.ts';
 
 export function definePlugin(plugin: Command, terminal: Terminal): void {
   plugin.addHelpText(

@@ -1,10 +1,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { throwTemporaryFileError } from '../transfer/spool.js';
-import { type Connection, type Instance, loadDuckDb } from './duckdb.js';
-import { sqlString } from './sql-text.js';
+import { beforeEndBySignal } from '../../process/end-signals.ts';
+import { throwTemporaryFileError } from '../transfer/spool.ts';
+import { type Connection, type Instance, loadDuckDb } from './duckdb.ts';
+import { sqlString } from './sql-text.ts';
 
 const SETTINGS = {
   autoinstall_known_extensions: 'false',

@@ -1,7 +1,7 @@
 // DuckDB is an optional peer dependency of 94 MB. Cairn builds and runs without it, so this file
 // declares the few types that the command needs, and the compiler never sees the import.
-import { howToInstall } from '../../../platform/process/optional-package.js';
-import { messageOf } from '../../exit-code.js';
+import { howToInstall } from '../../../platform/process/optional-package.ts';
+import { messageOf } from '../../exit-code.ts';
 
 const PACKAGE = '@duckdb/node-api';
 /** Earlier versions lack the setting `allowed_configs`, which `confine` needs. */

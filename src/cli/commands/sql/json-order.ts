@@ -1,8 +1,8 @@
 // A member whose type varies, such as a total that is "" in one order, has the SQL type JSON. DuckDB orders that type as
 // text, so 9 would rank above 100. No order of mixed types is plainly meant, so a statement that needs one is refused.
-import { UsageError } from '../../exit-code.js';
-import type { Connection } from './duckdb.js';
-import { finiteJson, sqlString } from './sql-text.js';
+import { UsageError } from '../../exit-code.ts';
+import type { Connection } from './duckdb.ts';
+import { finiteJson, sqlString } from './sql-text.ts';
 
 interface PlanType {
   readonly id: string;

@@ -1,10 +1,10 @@
 import { rm } from 'node:fs/promises';
-import { shortened } from '../../../encoding/json/pointer.js';
-import { messageOf } from '../../exit-code.js';
-import type { Connection } from './duckdb.js';
-import type { TableFile } from './read-tables.js';
-import { sqlName, sqlString } from './sql-text.js';
-import { losslessType, narrowTypes } from './member-types.js';
+import { shortened } from '../../../encoding/json/pointer.ts';
+import { messageOf } from '../../exit-code.ts';
+import type { Connection } from './duckdb.ts';
+import type { TableFile } from './read-tables.ts';
+import { sqlName, sqlString } from './sql-text.ts';
+import { losslessType, narrowTypes } from './member-types.ts';
 
 /** DuckDB's default. It reserves twice as much for each thread. */
 const LINE_BYTES = 16 << 20;

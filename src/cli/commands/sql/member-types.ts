@@ -1,11 +1,11 @@
 // DuckDB guesses types generously: `4711-1-2` and `4711-01-2` become the same date, version 1.x drops
 // the offset of a timestamp, and a DOUBLE rounds long ids. So a doubtful member is first loaded in a
 // type that loses nothing. It gets the guessed type only if that keeps its different values apart.
-import { nameKey } from '../../../base/chosen-names.js';
-import { shortened } from '../../../encoding/json/pointer.js';
-import type { ColumnType, Connection } from './duckdb.js';
-import type { TableFile } from './read-tables.js';
-import { type Member, sqlName, typeSql } from './sql-text.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { shortened } from '../../../encoding/json/pointer.ts';
+import type { ColumnType, Connection } from './duckdb.ts';
+import type { TableFile } from './read-tables.ts';
+import { type Member, sqlName, typeSql } from './sql-text.ts';
 
 const ZONE = String.raw`(Z|[+-]\d\d(:?\d\d)?)`;
 const ISO_8601 = String.raw`\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?${ZONE}?)?`;

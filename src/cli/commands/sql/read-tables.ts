@@ -1,13 +1,13 @@
 import { appendFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { exportPages, currentReadTimestamp } from '../../../client/bulk.js';
-import type { CairnClient } from '../../../client/index.js';
-import type { Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import { selectKeys, type KeysOptions } from '../data/range-command.js';
-import { linesOf } from '../transfer/export-command.js';
-import { throwTemporaryFileError } from '../transfer/spool.js';
-import { TableLines } from './table-lines.js';
+import { exportPages, currentReadTimestamp } from '../../../client/bulk.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import type { Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import { selectKeys, type KeysOptions } from '../data/range-command.ts';
+import { linesOf } from '../transfer/export-command.ts';
+import { throwTemporaryFileError } from '../transfer/spool.ts';
+import { TableLines } from './table-lines.ts';
 
 export interface Table {
   readonly name: string;

@@ -2,13 +2,13 @@ import { isAscii } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import path from 'node:path';
-import { UsageError } from '../../exit-code.js';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { say, type Terminal, write } from '../../terminal/output.js';
-import { FileTarget } from '../transfer/file-target.js';
-import { throwTemporaryFileError } from '../transfer/spool.js';
-import { BYTE_ORDER_MARK, cellOfJson, cellOfText, csvLine } from '../transfer/table/cells.js';
-import type { Rows, Script } from './script.js';
+import { UsageError } from '../../exit-code.ts';
+import { beforeEndBySignal } from '../../process/end-signals.ts';
+import { say, type Terminal, write } from '../../terminal/output.ts';
+import { FileTarget } from '../transfer/file-target.ts';
+import { throwTemporaryFileError } from '../transfer/spool.ts';
+import { BYTE_ORDER_MARK, cellOfJson, cellOfText, csvLine } from '../transfer/table/cells.ts';
+import type { Rows, Script } from './script.ts';
 
 /** Characters of CSV that are written at once. */
 const PIECE_LENGTH = 1 << 20;

@@ -1,9 +1,9 @@
 // Runs the user's SQL. DuckDB itself writes each cell as JSON, so every type keeps all its digits.
-import { messageOf, UsageError } from '../../exit-code.js';
-import { confine, type Database } from './database.js';
-import { type Connection, type Result, unexplainedFailure } from './duckdb.js';
-import { refuseJsonOrder } from './json-order.js';
-import { finiteJson, sqlName, sqlString, statementsOf, typeSql } from './sql-text.js';
+import { messageOf, UsageError } from '../../exit-code.ts';
+import { confine, type Database } from './database.ts';
+import { type Connection, type Result, unexplainedFailure } from './duckdb.ts';
+import { refuseJsonOrder } from './json-order.ts';
+import { finiteJson, sqlName, sqlString, statementsOf, typeSql } from './sql-text.ts';
 
 /** DuckDB's `ResultReturnType` of a statement that has rows, not only a count of changes. */
 const QUERY_RESULT = 3;

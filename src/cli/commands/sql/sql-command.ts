@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.js';
-import { withClient } from '../../connect/connection.js';
-import { UsageError } from '../../exit-code.js';
-import { preferForOomKiller } from '../../process/oom-score.js';
-import { readText, sayIfTyped } from '../../input/input.js';
-import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { type Moment, momentOption } from '../../input/moment-option.js';
+import { addConnectionOptions, type ConnectionOptions } from '../../connect/connection-options.ts';
+import { withClient } from '../../connect/connection.ts';
+import { UsageError } from '../../exit-code.ts';
+import { preferForOomKiller } from '../../process/oom-score.ts';
+import { readText, sayIfTyped } from '../../input/input.ts';
+import { addConsistencyOptions } from '../../input/consistency-options.ts';
+import { type Moment, momentOption } from '../../input/moment-option.ts';
 import {
   cell,
   OUTPUT_FORMATS,
@@ -16,13 +16,13 @@ import {
   write,
   type OutputFormat,
   type Terminal,
-} from '../../terminal/output.js';
-import { printLines, printTable } from '../../terminal/streamed-output.js';
-import { type Database, withDatabase } from './database.js';
-import { loadTable } from './load-table.js';
-import { readTables, type Table } from './read-tables.js';
-import { checkResultFile, writeResultFile } from './result-file.js';
-import { Script, type Rows } from './script.js';
+} from '../../terminal/output.ts';
+import { printLines, printTable } from '../../terminal/streamed-output.ts';
+import { type Database, withDatabase } from './database.ts';
+import { loadTable } from './load-table.ts';
+import { readTables, type Table } from './read-tables.ts';
+import { checkResultFile, writeResultFile } from './result-file.ts';
+import { Script, type Rows } from './script.ts';
 
 /** All tables are read at the same time. */
 const MAX_TABLES = 16;

@@ -1,5 +1,5 @@
 // Writes names and texts into SQL, and cuts SQL into statements.
-import type { ColumnType } from './duckdb.js';
+import type { ColumnType } from './duckdb.ts';
 
 export function sqlName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;

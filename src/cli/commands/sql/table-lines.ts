@@ -1,8 +1,8 @@
 // Prepares the lines of an export for DuckDB. Most pass as they are. What DuckDB would refuse is
 // replaced, and what it would misread is noted, so that no answer is silently wrong.
-import { nameKey } from '../../../base/chosen-names.js';
-import { sameNumber } from '../../../encoding/json/decimal.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { sameNumber } from '../../../encoding/json/decimal.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
 
 // Within a key or a content type quotes are escaped, so these occur only between members.
 const BEFORE_VALUE = '","value":';

@@ -1,16 +1,16 @@
 import { finished } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { Option, type Command } from 'commander';
-import { exportPages, type ExportPage } from '../../../client/bulk.js';
-import type { RawRangeItem } from '../../../client/index.js';
-import { withClient } from '../../connect/connection.js';
-import { addConnectionOptions } from '../../connect/connection-options.js';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { FileTarget } from './file-target.js';
-import { say, warn, write, type Terminal } from '../../terminal/output.js';
-import { startProgress } from '../../terminal/progress.js';
-import { addKeysOptions, itemLine, selectKeys, type KeysOptions } from '../data/range-command.js';
-import { printCsv } from './table/export-table.js';
+import { exportPages, type ExportPage } from '../../../client/bulk.ts';
+import type { RawRangeItem } from '../../../client/index.ts';
+import { withClient } from '../../connect/connection.ts';
+import { addConnectionOptions } from '../../connect/connection-options.ts';
+import { beforeEndBySignal } from '../../process/end-signals.ts';
+import { FileTarget } from './file-target.ts';
+import { say, warn, write, type Terminal } from '../../terminal/output.ts';
+import { startProgress } from '../../terminal/progress.ts';
+import { addKeysOptions, itemLine, selectKeys, type KeysOptions } from '../data/range-command.ts';
+import { printCsv } from './table/export-table.ts';
 
 const LINE_FEED = Buffer.from('\n');
 

@@ -4,8 +4,8 @@ import { createWriteStream, rmSync, type Stats, type WriteStream } from 'node:fs
 import { open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { finished } from 'node:stream/promises';
-import { syncIfPossible } from '../../../platform/disk/user-files.js';
-import { UsageError } from '../../exit-code.js';
+import { syncIfPossible } from '../../../platform/disk/user-files.ts';
+import { UsageError } from '../../exit-code.ts';
 
 const OWNER_ONLY = 0o600;
 /** Holds several pages, so that the next ones are received while one is written. */

@@ -1,12 +1,12 @@
-import { DISCARDED_WRITE_MESSAGE } from '../../../base/errors.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { partitionOf } from '../../../base/placement.js';
-import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.js';
-import type { BatchOperation, BatchResult } from '../../../client/index.js';
-import type { PutSpans } from '../../../encoding/codec/client-hot-codec.js';
-import { messageOf } from '../../exit-code.js';
-import { PlainLine, spansOf } from './plain-line.js';
-import { firstNumberOf, HASH_RANGES, RequestQueue, type Line, type Request } from './request-queue.js';
+import { DISCARDED_WRITE_MESSAGE } from '../../../base/errors.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { partitionOf } from '../../../base/placement.ts';
+import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.ts';
+import type { BatchOperation, BatchResult } from '../../../client/index.ts';
+import type { PutSpans } from '../../../encoding/codec/client-hot-codec.ts';
+import { messageOf } from '../../exit-code.ts';
+import { PlainLine, spansOf } from './plain-line.ts';
+import { firstNumberOf, HASH_RANGES, RequestQueue, type Line, type Request } from './request-queue.ts';
 
 export type { Line };
 

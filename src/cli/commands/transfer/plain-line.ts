@@ -1,6 +1,6 @@
-import type { BatchOperation } from '../../../client/index.js';
-import type { PutSpans } from '../../../encoding/codec/client-hot-codec.js';
-import type { Line } from './request-queue.js';
+import type { BatchOperation } from '../../../client/index.ts';
+import type { PutSpans } from '../../../encoding/codec/client-hot-codec.ts';
+import type { Line } from './request-queue.ts';
 
 /**
  * A put of JSON with a key of ASCII and no expiry, as nearly all lines of a file are. It only

@@ -4,7 +4,7 @@
  * and their lines are regrouped by partition: each request then makes a few large entries. A request
  * that need not wait stays as it is.
  */
-import type { BatchOperation } from '../../../client/index.js';
+import type { BatchOperation } from '../../../client/index.ts';
 
 /** An operation of an input, with the number and the length of its line. */
 export interface Line {

@@ -3,7 +3,7 @@ import { open, unlink, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { deserialize, serialize } from 'node:v8';
-import { messageOf } from '../../exit-code.js';
+import { messageOf } from '../../exit-code.ts';
 
 const BLOCK_BYTES = 256 << 10;
 

@@ -3,19 +3,19 @@
  * come.
  */
 import { stat } from 'node:fs/promises';
-import { ALL_KEYS, covers, without } from '../../../base/key-ranges.js';
-import { putSpans, tryBatch } from '../../../client/bulk.js';
-import type { CairnClient } from '../../../client/index.js';
-import { withClient } from '../../connect/connection.js';
-import type { ConnectionOptions } from '../../connect/connection-options.js';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { EXIT_CODES, exitCodeOf, missingRight, NotServingError } from '../../exit-code.js';
-import { isTyped } from '../../input/input.js';
-import { enableForImport, reservedKindOf } from '../etcd/keyspace-import.js';
-import { ImportLocks } from './import/import-locks.js';
-import { keyBytesOf, OperationSender, type Line } from './operation-sender.js';
-import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
-import type { Progress } from '../../terminal/progress.js';
+import { ALL_KEYS, covers, without } from '../../../base/key-ranges.ts';
+import { putSpans, tryBatch } from '../../../client/bulk.ts';
+import type { CairnClient } from '../../../client/index.ts';
+import { withClient } from '../../connect/connection.ts';
+import type { ConnectionOptions } from '../../connect/connection-options.ts';
+import { beforeEndBySignal } from '../../process/end-signals.ts';
+import { EXIT_CODES, exitCodeOf, missingRight, NotServingError } from '../../exit-code.ts';
+import { isTyped } from '../../input/input.ts';
+import { enableForImport, reservedKindOf } from '../etcd/keyspace-import.ts';
+import { ImportLocks } from './import/import-locks.ts';
+import { keyBytesOf, OperationSender, type Line } from './operation-sender.ts';
+import { keyCell, say, write, type Terminal } from '../../terminal/output.ts';
+import type { Progress } from '../../terminal/progress.ts';
 
 export type WriteOptions = ConnectionOptions & {
   readonly batchSize: number;

@@ -1,11 +1,11 @@
-import type { Revision } from '../../../base/times.js';
-import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import type { RowWriter } from '../../../replication/groups/rows.js';
-import { NO_ETCD_FIELDS, type EtcdFields } from '../../../storage/lsm/record.js';
-import { ATTACHMENTS } from '../../../storage/lsm/row-key.js';
-import type { Key } from '../key.js';
-import type { IndexUpkeep, ValueToStore } from '../state.js';
-import { attachmentKeyOf, NO_LEASE } from './layout.js';
+import type { Revision } from '../../../base/times.ts';
+import type { LeaseId } from '../../../encoding/codec/etcd-messages.ts';
+import type { RowWriter } from '../../../replication/groups/rows.ts';
+import { NO_ETCD_FIELDS, type EtcdFields } from '../../../storage/lsm/record.ts';
+import { ATTACHMENTS } from '../../../storage/lsm/row-key.ts';
+import type { Key } from '../key.ts';
+import type { IndexUpkeep, ValueToStore } from '../state.ts';
+import { attachmentKeyOf, NO_LEASE } from './layout.ts';
 
 /** A change of one user key in the etcd keyspace. */
 export interface EtcdChange {

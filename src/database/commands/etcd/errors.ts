@@ -1,4 +1,4 @@
-import { CairnError, type ErrorCode, type ErrorExtra } from '../../../base/errors.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../../base/errors.ts';
 
 /** Clients of etcd recognize an error by its text, so all texts except the first three are fixed. */
 const ERRORS = {

@@ -2,16 +2,16 @@
 // Its state then names one *run* of that command, and only writes that name the same run are accepted. So a forgotten
 // run can change neither the work of a later run nor a keyspace that is in use (rule etcd-imports-are-exclusive).
 
-import { CairnError, invalidRequest } from '../../../base/errors.js';
-import { ETCD_KEYS, ETCD_LEASES } from '../../../base/etcd-keys.js';
-import { IMPORT_ACTION, type ImportStep } from '../../../encoding/codec/etcd-messages.js';
-import { USER_DATA } from '../../../storage/lsm/row-key.js';
-import type { Outcome } from '../command.js';
-import type { NeedsFetch, State, Version } from '../state.js';
-import { reservedChange } from './change.js';
-import { etcdError } from './errors.js';
-import { importOf, STATE_KEY, stateValue } from './layout.js';
-import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
+import { CairnError, invalidRequest } from '../../../base/errors.ts';
+import { ETCD_KEYS, ETCD_LEASES } from '../../../base/etcd-keys.ts';
+import { IMPORT_ACTION, type ImportStep } from '../../../encoding/codec/etcd-messages.ts';
+import { USER_DATA } from '../../../storage/lsm/row-key.ts';
+import type { Outcome } from '../command.ts';
+import type { NeedsFetch, State, Version } from '../state.ts';
+import { reservedChange } from './change.ts';
+import { etcdError } from './errors.ts';
+import { importOf, STATE_KEY, stateValue } from './layout.ts';
+import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.ts';
 
 const ID = /^[\da-f]{1,32}$/;
 

@@ -1,18 +1,18 @@
 // Translates between etcd's keys, values and leases, and the rows that store them.
 
 import { createHash } from 'node:crypto';
-import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.js';
-import { immediateSuccessor, successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
-import { PayloadSlabs } from '../../../base/payload-slabs.js';
-import type { Principal } from '../../../base/principal.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import type { Revision } from '../../../base/times.js';
-import type { KeySpan, KeyValue, LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import { jsonProblem } from '../../../encoding/codec/json-scan.js';
-import { hasEtcdFields, recordEtcdFields } from '../../../storage/lsm/record.js';
-import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
-import { systemKey, type Key } from '../key.js';
-import { payloadOf, type ValueToStore, type Version } from '../state.js';
+import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.ts';
+import { immediateSuccessor, successorOfPrefix, type KeyRange } from '../../../base/key-ranges.ts';
+import { PayloadSlabs } from '../../../base/payload-slabs.ts';
+import type { Principal } from '../../../base/principal.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { KeySpan, KeyValue, LeaseId } from '../../../encoding/codec/etcd-messages.ts';
+import { jsonProblem } from '../../../encoding/codec/json-scan.ts';
+import { hasEtcdFields, recordEtcdFields } from '../../../storage/lsm/record.ts';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.ts';
+import { systemKey, type Key } from '../key.ts';
+import { payloadOf, type ValueToStore, type Version } from '../state.ts';
 
 const PREFIX = ETCD_KEYS.startKey;
 const LEASE_ID_BYTES = 8;

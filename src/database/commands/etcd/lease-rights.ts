@@ -2,15 +2,15 @@
 // its *owner*, the user who was granted it. Any other user needs the write right on all keys of the lease, as in etcd
 // (rule readers-cannot-hold-leases). The owner's calls scan no keys, so filling a lease takes linear time.
 
-import { CairnError } from '../../../base/errors.js';
-import { ETCD_KEYS } from '../../../base/etcd-keys.js';
-import { covers, without, type KeyRange } from '../../../base/key-ranges.js';
-import { userField, type Principal } from '../../../base/principal.js';
-import { ATTACHMENTS } from '../../../storage/lsm/row-key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch } from '../state.js';
-import type { EtcdChange } from './change.js';
-import { attachmentsOf, leaseKeyOf, NO_LEASE, storedLeaseOf } from './layout.js';
-import type { EtcdEvaluation } from './write-changes.js';
+import { CairnError } from '../../../base/errors.ts';
+import { ETCD_KEYS } from '../../../base/etcd-keys.ts';
+import { covers, without, type KeyRange } from '../../../base/key-ranges.ts';
+import { userField, type Principal } from '../../../base/principal.ts';
+import { ATTACHMENTS } from '../../../storage/lsm/row-key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch } from '../state.ts';
+import type { EtcdChange } from './change.ts';
+import { attachmentsOf, leaseKeyOf, NO_LEASE, storedLeaseOf } from './layout.ts';
+import type { EtcdEvaluation } from './write-changes.ts';
 
 /** The usual refusal would reveal the key. */
 export const FOREIGN_KEY: CairnError = new CairnError(

@@ -1,20 +1,20 @@
 // The changes of leases that go into the log. Their deadlines are in the leader's memory (database/etcd/leases/).
 
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError, invalidRequest } from '../../../base/errors.js';
-import { covers, disjoint } from '../../../base/key-ranges.js';
-import type { Principal } from '../../../base/principal.js';
-import type { KeySpan, LeaseGrantRequest, LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.js';
-import { ATTACHMENTS } from '../../../storage/lsm/row-key.js';
-import type { Outcome } from '../command.js';
-import { systemKey } from '../key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch } from '../state.js';
-import { reservedChange, type EtcdChange } from './change.js';
-import { etcdError } from './errors.js';
-import { attachmentsOf, isOpenEnded, leaseKeyOf, leaseValue, NO_LEASE, userRangeOf } from './layout.js';
-import { FOREIGN_KEY } from './lease-rights.js';
-import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError, invalidRequest } from '../../../base/errors.ts';
+import { covers, disjoint } from '../../../base/key-ranges.ts';
+import type { Principal } from '../../../base/principal.ts';
+import type { KeySpan, LeaseGrantRequest, LeaseId } from '../../../encoding/codec/etcd-messages.ts';
+import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.ts';
+import { ATTACHMENTS } from '../../../storage/lsm/row-key.ts';
+import type { Outcome } from '../command.ts';
+import { systemKey } from '../key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch } from '../state.ts';
+import { reservedChange, type EtcdChange } from './change.ts';
+import { etcdError } from './errors.ts';
+import { attachmentsOf, isOpenEnded, leaseKeyOf, leaseValue, NO_LEASE, userRangeOf } from './layout.ts';
+import { FOREIGN_KEY } from './lease-rights.ts';
+import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.ts';
 
 /** A shorter lease could expire during an ordinary election. etcd has the same limits by default. */
 export const MIN_LEASE_SECONDS = 2;

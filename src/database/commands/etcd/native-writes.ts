@@ -2,16 +2,16 @@
 // etcd's fields, and every change must be a log entry of the keyspace's partition (rule etcd-changes-are-entries). So a
 // key there has no expiry, and no intent: in a two-phase commit, the keyspace's partition is the primary one.
 
-import { invalidRequest, type CairnError } from '../../../base/errors.js';
-import { etcdKindOf } from '../../../base/etcd-keys.js';
-import type { Revision } from '../../../base/times.js';
-import type { RowWriter } from '../../../replication/groups/rows.js';
-import { NO_ETCD_FIELDS, recordEtcdFields } from '../../../storage/lsm/record.js';
-import type { Key } from '../key.js';
-import { NOT_HERE, type EtcdUpkeep, type NeedsFetch, type State, type ValueToStore } from '../state.js';
-import { applyEtcdChange, fieldsOfPut } from './change.js';
-import { etcdError } from './errors.js';
-import { importOf, isEnabledBy, NO_LEASE, STATE_KEY } from './layout.js';
+import { invalidRequest, type CairnError } from '../../../base/errors.ts';
+import { etcdKindOf } from '../../../base/etcd-keys.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { RowWriter } from '../../../replication/groups/rows.ts';
+import { NO_ETCD_FIELDS, recordEtcdFields } from '../../../storage/lsm/record.ts';
+import type { Key } from '../key.ts';
+import { NOT_HERE, type EtcdUpkeep, type NeedsFetch, type State, type ValueToStore } from '../state.ts';
+import { applyEtcdChange, fieldsOfPut } from './change.ts';
+import { etcdError } from './errors.ts';
+import { importOf, isEnabledBy, NO_LEASE, STATE_KEY } from './layout.ts';
 
 const RESERVED = '"{etcd}", "state{etcd}" and the keys under "leases{etcd}" belong to the etcd API, and are read-only';
 const NO_EXPIRY = 'a key under "{etcd}" cannot have a ttl or an expiry time; attach it to a lease through the etcd API';

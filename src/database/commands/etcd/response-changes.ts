@@ -1,4 +1,4 @@
-import type { DeleteRangeResponse, TxnResponse } from '../../../encoding/codec/etcd-messages.js';
+import type { DeleteRangeResponse, TxnResponse } from '../../../encoding/codec/etcd-messages.ts';
 
 /** Whether the write with this response has changed anything. A write other than a Txn or a DeleteRange always has. */
 export function hasEtcdChanges({ responses, deleted }: Partial<TxnResponse & DeleteRangeResponse>): boolean {

@@ -1,21 +1,21 @@
 // A restore writes an etcd key with the create_revision, version and lease that the key has in a backup. The lease need
 // not exist yet: a restore grants its leases last, so that none of them expires while the restore runs.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { invalidRequest, type CairnError } from '../../../base/errors.js';
-import { ETCD_KEYS } from '../../../base/etcd-keys.js';
-import type { RestoredKey } from '../../../encoding/codec/etcd-messages.js';
-import { jsonProblem } from '../../../encoding/codec/json-scan.js';
-import { recordContentType, recordEtcdFields } from '../../../storage/lsm/record.js';
-import type { KeyRights } from '../command-spec.js';
-import type { Outcome } from '../command.js';
-import { failureOf } from '../condition.js';
-import { systemKey } from '../key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type Version } from '../state.js';
-import { contentTypeProblem, keyLengthProblem, valueProblem } from '../write-limits.js';
-import { etcdError } from './errors.js';
-import { NO_LEASE, userKeyOf } from './layout.js';
-import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { invalidRequest, type CairnError } from '../../../base/errors.ts';
+import { ETCD_KEYS } from '../../../base/etcd-keys.ts';
+import type { RestoredKey } from '../../../encoding/codec/etcd-messages.ts';
+import { jsonProblem } from '../../../encoding/codec/json-scan.ts';
+import { recordContentType, recordEtcdFields } from '../../../storage/lsm/record.ts';
+import type { KeyRights } from '../command-spec.ts';
+import type { Outcome } from '../command.ts';
+import { failureOf } from '../condition.ts';
+import { systemKey } from '../key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type Version } from '../state.ts';
+import { contentTypeProblem, keyLengthProblem, valueProblem } from '../write-limits.ts';
+import { etcdError } from './errors.ts';
+import { NO_LEASE, userKeyOf } from './layout.ts';
+import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.ts';
 
 /** Marks a restored version, whose fields do not tell whether the key existed before. No Txn reaches this position. */
 export const RESTORED_POSITION = 0xffff;

@@ -1,5 +1,5 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { SORT_ORDER, SORT_TARGET, type KeyValue, type RangeRequest } from '../../../encoding/codec/etcd-messages.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { SORT_ORDER, SORT_TARGET, type KeyValue, type RangeRequest } from '../../../encoding/codec/etcd-messages.ts';
 
 type Order = (a: KeyValue, b: KeyValue) => number;
 

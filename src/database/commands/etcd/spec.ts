@@ -1,19 +1,19 @@
 // The command that carries all writes of the etcd API. Each request becomes at most one entry, with its own revision.
 
-import { CairnError, errorOrThrow, invalidRequest } from '../../../base/errors.js';
-import { ETCD_KEYS, etcdKindOf } from '../../../base/etcd-keys.js';
-import type { Principal } from '../../../base/principal.js';
-import type { Revision } from '../../../base/times.js';
-import type { EtcdWrite, KeySpan, TxnRequest } from '../../../encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
-import type { CommandSpec, KeyRights } from '../command-spec.js';
-import type { EtcdCommand, Outcome } from '../command.js';
-import { systemKey } from '../key.js';
-import { NOT_HERE, type NeedsFetch } from '../state.js';
-import { firstProblem } from '../write-limits.js';
-import { reservedChange } from './change.js';
-import { etcdError } from './errors.js';
-import { evaluateImportStep, importStepProblem, runRefusal } from './import.js';
+import { CairnError, errorOrThrow, invalidRequest } from '../../../base/errors.ts';
+import { ETCD_KEYS, etcdKindOf } from '../../../base/etcd-keys.ts';
+import type { Principal } from '../../../base/principal.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { EtcdWrite, KeySpan, TxnRequest } from '../../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcd } from '../../../encoding/codec/etcd-protocol.ts';
+import type { CommandSpec, KeyRights } from '../command-spec.ts';
+import type { EtcdCommand, Outcome } from '../command.ts';
+import { systemKey } from '../key.ts';
+import { NOT_HERE, type NeedsFetch } from '../state.ts';
+import { firstProblem } from '../write-limits.ts';
+import { reservedChange } from './change.ts';
+import { etcdError } from './errors.ts';
+import { evaluateImportStep, importStepProblem, runRefusal } from './import.ts';
 import {
   compactRevisionOf,
   etcdKeyOf,
@@ -24,13 +24,13 @@ import {
   stateValue,
   userKeyOf,
   userRangeOf,
-} from './layout.js';
-import { attachRefusal } from './lease-rights.js';
-import { grantLease, grantProblem, revokeLease } from './leases.js';
-import { restoreEtcdKey, restoreProblem, restoreRefusal } from './restore.js';
-import { TxnRun } from './txn-run.js';
-import { accessesOf, countPresent, txnProblem, usedValueBytes, type Access } from './validate.js';
-import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
+} from './layout.ts';
+import { attachRefusal } from './lease-rights.ts';
+import { grantLease, grantProblem, revokeLease } from './leases.ts';
+import { restoreEtcdKey, restoreProblem, restoreRefusal } from './restore.ts';
+import { TxnRun } from './txn-run.ts';
+import { accessesOf, countPresent, txnProblem, usedValueBytes, type Access } from './validate.ts';
+import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.ts';
 
 /** The default of etcd. `--max-value-mb` does not apply, because a Secret of Kubernetes can exceed 1 MiB. */
 export const MAX_ETCD_REQUEST_BYTES = 1.5 * 2 ** 20;

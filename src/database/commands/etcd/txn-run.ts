@@ -1,7 +1,7 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { SmallMap } from '../../../base/small-map.js';
-import type { Revision } from '../../../base/times.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { SmallMap } from '../../../base/small-map.ts';
+import type { Revision } from '../../../base/times.ts';
 import {
   COMPARE_RESULT,
   COMPARE_TARGET,
@@ -21,14 +21,14 @@ import {
   type ResponseOp,
   type TxnRequest,
   type TxnResponse,
-} from '../../../encoding/codec/etcd-messages.js';
-import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.js';
-import { LATEST, USER_DATA } from '../../../storage/lsm/row-key.js';
-import { BY_KEY_BYTES, systemKey, type Key } from '../key.js';
-import { NOT_HERE, type State, type Version, type WantedRange } from '../state.js';
-import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../write-limits.js';
-import { fieldsOfPut, type EtcdChange } from './change.js';
-import { etcdError } from './errors.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.ts';
+import { LATEST, USER_DATA } from '../../../storage/lsm/row-key.ts';
+import { BY_KEY_BYTES, systemKey, type Key } from '../key.ts';
+import { NOT_HERE, type State, type Version, type WantedRange } from '../state.ts';
+import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../write-limits.ts';
+import { fieldsOfPut, type EtcdChange } from './change.ts';
+import { etcdError } from './errors.ts';
 import {
   compactRevisionOf,
   copyKeyValue,
@@ -43,9 +43,9 @@ import {
   userKeyOf,
   userRangeOf,
   valueToStore,
-} from './layout.js';
-import { isQueueRead, keyValueBytes, needsValues, Selection } from './selection.js';
-import { spanHas } from './validate.js';
+} from './layout.ts';
+import { isQueueRead, keyValueBytes, needsValues, Selection } from './selection.ts';
+import { spanHas } from './validate.ts';
 
 /** The response must fit into one frame between nodes. */
 export const MAX_TXN_RESPONSE_BYTES = 16 << 20;

@@ -1,8 +1,8 @@
 // The checks of etcd's requests that need no state. They run in etcd's order, so a request with several mistakes gets
 // the same error as there.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError, invalidRequest } from '../../../base/errors.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError, invalidRequest } from '../../../base/errors.ts';
 import {
   COMPARE_RESULT,
   COMPARE_TARGET,
@@ -12,11 +12,11 @@ import {
   type RangeRequest,
   type RequestOp,
   type TxnRequest,
-} from '../../../encoding/codec/etcd-messages.js';
-import { firstProblem } from '../write-limits.js';
-import { etcdError } from './errors.js';
-import { isOneKey, isOpenEnded, MAX_ETCD_KEY_BYTES, NO_LEASE, NO_VALUE } from './layout.js';
-import { isValidSort, needsValues } from './selection.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { firstProblem } from '../write-limits.ts';
+import { etcdError } from './errors.ts';
+import { isOneKey, isOpenEnded, MAX_ETCD_KEY_BYTES, NO_LEASE, NO_VALUE } from './layout.ts';
+import { isValidSort, needsValues } from './selection.ts';
 
 /** The limit for each list of a Txn. A nested Txn gets what the longest list of its parent leaves. */
 export const MAX_TXN_OPERATIONS = 128;

@@ -1,12 +1,12 @@
-import type { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { ROW_HEADER_BYTES, type RowWriter } from '../../../replication/groups/rows.js';
-import { etcdRecordHeaderBytes } from '../../../storage/lsm/record.js';
-import { dropIfTooLarge } from '../apply-change.js';
-import type { State } from '../state.js';
-import { tooLarge, type WriteLimits } from '../write-limits.js';
-import { applyEtcdChange, type EtcdChange } from './change.js';
-import { ATTACHMENT_KEY_BYTES, NO_LEASE } from './layout.js';
+import type { CairnError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { ROW_HEADER_BYTES, type RowWriter } from '../../../replication/groups/rows.ts';
+import { etcdRecordHeaderBytes } from '../../../storage/lsm/record.ts';
+import { dropIfTooLarge } from '../apply-change.ts';
+import type { State } from '../state.ts';
+import { tooLarge, type WriteLimits } from '../write-limits.ts';
+import { applyEtcdChange, type EtcdChange } from './change.ts';
+import { ATTACHMENT_KEY_BYTES, NO_LEASE } from './layout.ts';
 
 export interface EtcdEvaluation {
   readonly state: State;

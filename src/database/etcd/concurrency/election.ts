@@ -1,6 +1,6 @@
 // etcd's service Election. The leader of an election is the owner of its queue.
 
-import type { Revision } from '../../../base/times.js';
+import type { Revision } from '../../../base/times.ts';
 import {
   EVENT_TYPE,
   SORT_ORDER,
@@ -17,14 +17,14 @@ import {
   type RequestOp,
   type ResignRequest,
   type TxnResponse,
-} from '../../../encoding/codec/etcd-messages.js';
-import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.js';
-import { etcdError } from '../../commands/etcd/errors.js';
-import type { EtcdKv } from '../kv.js';
-import type { EtcdLeases } from '../leases/leases.js';
-import type { ResponseStream } from '../streams.js';
-import { acquire, leaseOrDefault, queueOf, wasCreatedAt } from './queue.js';
-import type { Waiter } from './waiter.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import { etcdError } from '../../commands/etcd/errors.ts';
+import type { EtcdKv } from '../kv.ts';
+import type { EtcdLeases } from '../leases/leases.ts';
+import type { ResponseStream } from '../streams.ts';
+import { acquire, leaseOrDefault, queueOf, wasCreatedAt } from './queue.ts';
+import type { Waiter } from './waiter.ts';
 
 /** As in etcd, the header has the revision at which the campaign began. */
 export async function campaign(request: CampaignRequest, waiter: Waiter): Promise<CampaignResponse> {

@@ -1,10 +1,10 @@
 // etcd's service Lock.
 
-import type { HasHeader, LockRequest, LockResponse, UnlockRequest } from '../../../encoding/codec/etcd-messages.js';
-import { NO_VALUE } from '../../commands/etcd/layout.js';
-import type { EtcdKv } from '../kv.js';
-import { acquire } from './queue.js';
-import type { Waiter } from './waiter.js';
+import type { HasHeader, LockRequest, LockResponse, UnlockRequest } from '../../../encoding/codec/etcd-messages.ts';
+import { NO_VALUE } from '../../commands/etcd/layout.ts';
+import type { EtcdKv } from '../kv.ts';
+import { acquire } from './queue.ts';
+import type { Waiter } from './waiter.ts';
 
 export async function lock({ name, lease }: LockRequest, waiter: Waiter): Promise<LockResponse> {
   const { revision, key } = await acquire({ name, lease, value: NO_VALUE }, waiter, 'session_expired');

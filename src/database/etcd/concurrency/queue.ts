@@ -6,10 +6,10 @@
 // may notice the cancellation much later, and must not delete a key that the client owns by then. So every call writes
 // the key, and deletes only the version that it has written (rule locks-have-one-owner).
 
-import { compareBytes, copyBytes } from '../../../base/bytes.js';
-import { errorOrThrow } from '../../../base/errors.js';
-import { successorOfPrefix } from '../../../base/key-ranges.js';
-import type { Revision } from '../../../base/times.js';
+import { compareBytes, copyBytes } from '../../../base/bytes.ts';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { successorOfPrefix } from '../../../base/key-ranges.ts';
+import type { Revision } from '../../../base/times.ts';
 import {
   COMPARE_TARGET,
   EVENT_TYPE,
@@ -20,13 +20,13 @@ import {
   type KeySpan,
   type KeyValue,
   type LeaseId,
-} from '../../../encoding/codec/etcd-messages.js';
-import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.js';
-import { etcdError, type EtcdReason } from '../../commands/etcd/errors.js';
-import { NO_LEASE } from '../../commands/etcd/layout.js';
-import type { EtcdKv } from '../kv.js';
-import type { EtcdLeases } from '../leases/leases.js';
-import type { Waiter } from './waiter.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import { etcdError, type EtcdReason } from '../../commands/etcd/errors.ts';
+import { NO_LEASE } from '../../commands/etcd/layout.ts';
+import type { EtcdKv } from '../kv.ts';
+import type { EtcdLeases } from '../leases/leases.ts';
+import type { Waiter } from './waiter.ts';
 
 const DEFAULT_LEASE_SECONDS = 60;
 

@@ -1,15 +1,15 @@
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { Event, WatchCreateRequest, WatchResponse } from '../../../encoding/codec/etcd-messages.js';
-import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import { RETRYABLE } from '../../../replication/cluster/leader-rpc.js';
-import type { Identity } from '../../access/identity.js';
-import type { Etcd } from '../etcd.js';
-import type { Outgoing, ResponseStream } from '../streams.js';
-import { decodedResponse } from '../watch/events.js';
-import { PERMISSION_DENIED } from '../watch/watch-stream.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Event, WatchCreateRequest, WatchResponse } from '../../../encoding/codec/etcd-messages.ts';
+import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { RETRYABLE } from '../../../replication/cluster/leader-rpc.ts';
+import type { Identity } from '../../access/identity.ts';
+import type { Etcd } from '../etcd.ts';
+import type { Outgoing, ResponseStream } from '../streams.ts';
+import { decodedResponse } from '../watch/events.ts';
+import { PERMISSION_DENIED } from '../watch/watch-stream.ts';
 
 const RETRY_PAUSE_MS = 250;
 const CANCELLED = new CairnError('deadline_exceeded', 'the client has cancelled the request');

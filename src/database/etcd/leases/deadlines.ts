@@ -4,9 +4,9 @@
 // Otherwise a leader whose process or disk stalls would expire all leases, although their clients tried to renew them.
 // Lease time never runs faster than the monotonic clock (rule leases-last-their-ttl).
 
-import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { StoredLease } from '../../commands/etcd/layout.js';
+import type { Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { StoredLease } from '../../commands/etcd/layout.ts';
 
 export interface Lease extends StoredLease {
   /** The id in hexadecimal digits, as in the lease's key. */

@@ -1,11 +1,11 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Outcome } from '../../commands/command.js';
-import { etcdError } from '../../commands/etcd/errors.js';
-import { ALL_ETCD_KEYS, leaseIdOfName, leaseKeyOf } from '../../commands/etcd/layout.js';
-import { revokeLease } from '../../commands/etcd/leases.js';
-import { NOT_HERE, type NeedsFetch } from '../../commands/state.js';
-import { Step, type Evaluation } from '../../writes/step.js';
-import type { Lease } from './deadlines.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Outcome } from '../../commands/command.ts';
+import { etcdError } from '../../commands/etcd/errors.ts';
+import { ALL_ETCD_KEYS, leaseIdOfName, leaseKeyOf } from '../../commands/etcd/layout.ts';
+import { revokeLease } from '../../commands/etcd/leases.ts';
+import { NOT_HERE, type NeedsFetch } from '../../commands/state.ts';
+import { Step, type Evaluation } from '../../writes/step.ts';
+import type { Lease } from './deadlines.ts';
 
 /**
  * Deletes an overdue lease and its keys. While the step waits for the disk, the lease may be renewed, or be revoked and

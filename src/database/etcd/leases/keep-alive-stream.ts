@@ -1,6 +1,6 @@
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { LeaseRequest, LeaseResponse } from '../../../encoding/codec/etcd-messages.js';
-import type { RequestHandler, ResponseStream } from '../streams.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { LeaseRequest, LeaseResponse } from '../../../encoding/codec/etcd-messages.ts';
+import type { RequestHandler, ResponseStream } from '../streams.ts';
 
 export const MAX_OPEN_KEEP_ALIVES = 256;
 

@@ -2,16 +2,16 @@
 // of the leases, and asks the leader only for their deadlines, so its cost does not depend on the number of leases.
 
 import { isUtf8 } from 'node:buffer';
-import type { EtcdLeaseJson, EtcdLeaseKeysJson, EtcdLeasePageJson } from '../../../base/etcd-json.js';
-import { ETCD_LEASES } from '../../../base/etcd-keys.js';
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import { etcdError } from '../../commands/etcd/errors.js';
-import { leaseKeyOf, leaseNameOf, leaseNameOfKey } from '../../commands/etcd/layout.js';
-import { collectItems } from '../../reads/scan-items.js';
-import type { Service } from '../../service/service.js';
-import type { EtcdKeyspace } from '../keyspace.js';
-import type { Lessor } from './lessor.js';
+import type { EtcdLeaseJson, EtcdLeaseKeysJson, EtcdLeasePageJson } from '../../../base/etcd-json.ts';
+import { ETCD_LEASES } from '../../../base/etcd-keys.ts';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import type { LeaseId } from '../../../encoding/codec/etcd-messages.ts';
+import { etcdError } from '../../commands/etcd/errors.ts';
+import { leaseKeyOf, leaseNameOf, leaseNameOfKey } from '../../commands/etcd/layout.ts';
+import { collectItems } from '../../reads/scan-items.ts';
+import type { Service } from '../../service/service.ts';
+import type { EtcdKeyspace } from '../keyspace.ts';
+import type { Lessor } from './lessor.ts';
 
 export const LEASES_PER_PAGE = 50;
 export const MAX_SHOWN_LEASE_KEYS = 1000;

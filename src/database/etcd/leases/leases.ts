@@ -1,7 +1,7 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { ETCD_KEYS } from '../../../base/etcd-keys.js';
-import { withinPrefix } from '../../../base/key-ranges.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { ETCD_KEYS } from '../../../base/etcd-keys.ts';
+import { withinPrefix } from '../../../base/key-ranges.ts';
 import type {
   HasHeader,
   KeySpan,
@@ -11,21 +11,21 @@ import type {
   LeaseResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from '../../../encoding/codec/etcd-messages.js';
-import { randomHex } from '../../../ports/random.js';
-import { Slice } from '../../../ports/slice.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { guardedRead, type UserRights } from '../../access/guarded-service.js';
-import type { Identity } from '../../access/identity.js';
-import { etcdReasonOf } from '../../commands/etcd/errors.js';
-import { ALL_ETCD_KEYS, etcdKeyOf, leaseIdOfName, leaseNameOf, NO_LEASE } from '../../commands/etcd/layout.js';
-import { coversKeyspace } from '../../commands/etcd/lease-rights.js';
-import { MIN_LEASE_SECONDS } from '../../commands/etcd/leases.js';
-import type { EtcdKv } from '../kv.js';
-import type { RequestHandler, ResponseStream } from '../streams.js';
-import { KeepAliveStream } from './keep-alive-stream.js';
-import type { LeaseTermOptions } from './lease-term.js';
-import type { Lessor } from './lessor.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { randomHex } from '../../../ports/random.ts';
+import { Slice } from '../../../ports/slice.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { guardedRead, type UserRights } from '../../access/guarded-service.ts';
+import type { Identity } from '../../access/identity.ts';
+import { etcdReasonOf } from '../../commands/etcd/errors.ts';
+import { ALL_ETCD_KEYS, etcdKeyOf, leaseIdOfName, leaseNameOf, NO_LEASE } from '../../commands/etcd/layout.ts';
+import { coversKeyspace } from '../../commands/etcd/lease-rights.ts';
+import { MIN_LEASE_SECONDS } from '../../commands/etcd/leases.ts';
+import type { EtcdKv } from '../kv.ts';
+import type { RequestHandler, ResponseStream } from '../streams.ts';
+import { KeepAliveStream } from './keep-alive-stream.ts';
+import type { LeaseTermOptions } from './lease-term.ts';
+import type { Lessor } from './lessor.ts';
 
 type Ports = Pick<ClusterContext, 'clock' | 'random'> & Pick<LeaseTermOptions, 'access'>;
 

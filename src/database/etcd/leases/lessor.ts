@@ -2,23 +2,23 @@
 // The *lessor* of each node starts a `LeaseTerm` when its node begins to lead an enabled keyspace, and passes all
 // requests about deadlines to the leader. Until the keyspace is enabled, the lessor has no timer and scans nothing.
 
-import { AssertionFailure } from '../../../base/assert.js';
-import { equalRanges } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.js';
-import type { Principal } from '../../../base/principal.js';
-import type { Revision } from '../../../base/times.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { sleep } from '../../../ports/backoff.js';
-import { jsonRpc } from '../../../replication/cluster/leader-rpc.js';
-import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
-import { RowReader } from '../../../replication/groups/rows.js';
-import type { Entry } from '../../../replication/raft/entry.js';
-import { USER_DATA } from '../../../storage/lsm/row-key.js';
-import { importOf } from '../../commands/etcd/layout.js';
-import { isOwner } from '../../commands/etcd/lease-rights.js';
-import type { EtcdKeyspace } from '../keyspace.js';
-import { LeaseTerm, TICK_MS, type LeaseTermOptions } from './lease-term.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { equalRanges } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.ts';
+import type { Principal } from '../../../base/principal.ts';
+import type { Revision } from '../../../base/times.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { jsonRpc } from '../../../replication/cluster/leader-rpc.ts';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.ts';
+import { RowReader } from '../../../replication/groups/rows.ts';
+import type { Entry } from '../../../replication/raft/entry.ts';
+import { USER_DATA } from '../../../storage/lsm/row-key.ts';
+import { importOf } from '../../commands/etcd/layout.ts';
+import { isOwner } from '../../commands/etcd/lease-rights.ts';
+import type { EtcdKeyspace } from '../keyspace.ts';
+import { LeaseTerm, TICK_MS, type LeaseTermOptions } from './lease-term.ts';
 
 /** A renewal names its user, unless that user may write all etcd keys. */
 type LessorRequest =

@@ -4,25 +4,25 @@
 // fragments. One small request can delete 100,000 keys under hundreds of watchers. All watchers of the same changes
 // therefore share each encoded part, which has one share of the memory budget until the last client has read the part.
 
-import { compareRanges } from '../../../base/bytes.js';
-import { cached } from '../../../base/cached.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import { EVENT_TYPE, type Event, type WatchResponse } from '../../../encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcdView, type Fields } from '../../../encoding/codec/etcd-protocol.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { SharedBytes } from '../../../ports/grpc.js';
-import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
-import { recordEtcdFields } from '../../../storage/lsm/record.js';
-import { etcdKeyOf, keyValueOf } from '../../commands/etcd/layout.js';
-import { keyValueBytes } from '../../commands/etcd/selection.js';
-import { keyOf, type Change } from '../../watch/change.js';
-import { RESERVED_PART_BYTES } from '../../watch/watch.js';
-import type { Watches } from '../../watch/watches.js';
-import type { Outgoing, ResponseStream } from '../streams.js';
-import type { Watcher } from './watcher.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import { cached } from '../../../base/cached.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import { EVENT_TYPE, type Event, type WatchResponse } from '../../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcdView, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { SharedBytes } from '../../../ports/grpc.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.ts';
+import { recordEtcdFields } from '../../../storage/lsm/record.ts';
+import { etcdKeyOf, keyValueOf } from '../../commands/etcd/layout.ts';
+import { keyValueBytes } from '../../commands/etcd/selection.ts';
+import { keyOf, type Change } from '../../watch/change.ts';
+import { RESERVED_PART_BYTES } from '../../watch/watch.ts';
+import type { Watches } from '../../watch/watches.ts';
+import type { Outgoing, ResponseStream } from '../streams.ts';
+import type { Watcher } from './watcher.ts';
 
 /** A response exceeds this size only to complete an event or a revision. */
 const RESPONSE_BYTES = 1.5 * 2 ** 20;

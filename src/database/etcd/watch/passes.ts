@@ -4,22 +4,22 @@
 // would also never be at the same revision, which a progress response requires. So a stream reads in *passes*. A pass
 // brings all watchers whose keys have changed to the same resolved revision, and holds one list at a time.
 
-import { binarySearch } from '../../../base/binary-search.js';
-import { compareRanges } from '../../../base/bytes.js';
-import { cached } from '../../../base/cached.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { disjoint, type KeyRange } from '../../../base/key-ranges.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { Semaphore } from '../../../base/semaphore.js';
-import type { Revision } from '../../../base/times.js';
-import type { Timer } from '../../../ports/clock.js';
-import { Slice } from '../../../ports/slice.js';
-import type { Change, ChangeList, IsAbandoned } from '../../watch/change.js';
-import { MAX_PASS_RANGE_BYTES, MAX_PASS_RANGES, type ReadKeys } from '../../watch/shared-reads.js';
-import { ReaderMemory } from '../../watch/watch-memory.js';
-import type { Watches } from '../../watch/watches.js';
-import { byKey, pauseOrThrow } from './events.js';
-import type { Watcher } from './watcher.js';
+import { binarySearch } from '../../../base/binary-search.ts';
+import { compareRanges } from '../../../base/bytes.ts';
+import { cached } from '../../../base/cached.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { disjoint, type KeyRange } from '../../../base/key-ranges.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import { Slice } from '../../../ports/slice.ts';
+import type { Change, ChangeList, IsAbandoned } from '../../watch/change.ts';
+import { MAX_PASS_RANGE_BYTES, MAX_PASS_RANGES, type ReadKeys } from '../../watch/shared-reads.ts';
+import { ReaderMemory } from '../../watch/watch-memory.ts';
+import type { Watches } from '../../watch/watches.ts';
+import { byKey, pauseOrThrow } from './events.ts';
+import type { Watcher } from './watcher.ts';
 
 export interface PassListener {
   /** `changes` are whole revisions in any order. They may include revisions up to `watcher.after`. */

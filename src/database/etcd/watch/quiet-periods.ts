@@ -5,22 +5,22 @@
 // So the node of a watcher stores the *quiet period* in which that watcher had no event, as a replicated row. On any
 // node, a watcher may skip lost history that lies within such a period (rule etcd-quiet-watches-resume).
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import { encodeEtcdView } from '../../../encoding/codec/etcd-protocol.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Timer } from '../../../ports/clock.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { jsonRpc } from '../../../replication/cluster/leader-rpc.js';
-import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
-import { isAbsentAt } from '../../../storage/lsm/record.js';
-import { CLUSTER_DATA, LATEST, spaceOf } from '../../../storage/lsm/row-key.js';
-import { memoryOf } from '../../watch/change.js';
-import type { Watches } from '../../watch/watches.js';
-import type { Writer } from '../../writes/writer.js';
-import type { EtcdKeyspace } from '../keyspace.js';
-import { eventOf, wantedBy } from './events.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
+import { encodeEtcdView } from '../../../encoding/codec/etcd-protocol.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { jsonRpc } from '../../../replication/cluster/leader-rpc.ts';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.ts';
+import { isAbsentAt } from '../../../storage/lsm/record.ts';
+import { CLUSTER_DATA, LATEST, spaceOf } from '../../../storage/lsm/row-key.ts';
+import { memoryOf } from '../../watch/change.ts';
+import type { Watches } from '../../watch/watches.ts';
+import type { Writer } from '../../writes/writer.ts';
+import type { EtcdKeyspace } from '../keyspace.ts';
+import { eventOf, wantedBy } from './events.ts';
 import {
   knownAfter,
   periodsOf,
@@ -29,8 +29,8 @@ import {
   QuietStep,
   type NamedPeriod,
   type QuietPeriod,
-} from './quiet-rows.js';
-import type { Watcher } from './watcher.js';
+} from './quiet-rows.ts';
+import type { Watcher } from './watcher.ts';
 
 export interface QuietPeriodsOptions extends ClusterContext {
   readonly watches: Watches;

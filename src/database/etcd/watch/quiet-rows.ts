@@ -1,14 +1,14 @@
 // The rows of quiet periods. Each range of keys has one row for each combination of a watcher's options.
 
 import { createHash } from 'node:crypto';
-import type { KeyRange } from '../../../base/key-ranges.js';
-import type { Revision } from '../../../base/times.js';
-import { CLUSTER_DATA } from '../../../storage/lsm/row-key.js';
-import type { Outcome } from '../../commands/command.js';
-import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type Version } from '../../commands/state.js';
-import { nameOfRanges } from '../../watch/topic.js';
-import { Step, type Evaluation } from '../../writes/step.js';
+import type { KeyRange } from '../../../base/key-ranges.ts';
+import type { Revision } from '../../../base/times.ts';
+import { CLUSTER_DATA } from '../../../storage/lsm/row-key.ts';
+import type { Outcome } from '../../commands/command.ts';
+import { systemKey, type Key } from '../../commands/key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type Version } from '../../commands/state.ts';
+import { nameOfRanges } from '../../watch/topic.ts';
+import { Step, type Evaluation } from '../../writes/step.ts';
 
 /** A watcher has no event in (after, to]. */
 export interface QuietPeriod {

@@ -4,33 +4,33 @@
 // whole stream, so no other response may come between them. After a reconnect, it resumes each watcher from the last
 // event or progress response. So progress must be below no event that was sent, and below every event still to come.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { immediateSuccessor, type KeyRange } from '../../../base/key-ranges.js';
-import { Semaphore } from '../../../base/semaphore.js';
-import type { Revision } from '../../../base/times.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { immediateSuccessor, type KeyRange } from '../../../base/key-ranges.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import type { Revision } from '../../../base/times.ts';
 import type {
   KeySpan,
   WatchCreateRequest,
   WatchRequest,
   WatchResponse,
-} from '../../../encoding/codec/etcd-messages.js';
-import { decodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.js';
-import type { Timer } from '../../../ports/clock.js';
-import { Slice } from '../../../ports/slice.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import { isOneKey, isOpenEnded, STATE_KEY, userRangeOf } from '../../commands/etcd/layout.js';
-import type { Service } from '../../service/service.js';
-import type { Change } from '../../watch/change.js';
-import type { Watch } from '../../watch/watch.js';
-import type { Watches } from '../../watch/watches.js';
-import type { EtcdKeyspace, Position } from '../keyspace.js';
-import type { RequestHandler, ResponseStream } from '../streams.js';
-import { EventSender, pauseOrThrow } from './events.js';
-import { Passes } from './passes.js';
-import { MAX_PERIODS_AT_ONCE, type QuietPeriods } from './quiet-periods.js';
-import type { QuietPeriod } from './quiet-rows.js';
-import { Watcher } from './watcher.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import { Slice } from '../../../ports/slice.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import { isOneKey, isOpenEnded, STATE_KEY, userRangeOf } from '../../commands/etcd/layout.ts';
+import type { Service } from '../../service/service.ts';
+import type { Change } from '../../watch/change.ts';
+import type { Watch } from '../../watch/watch.ts';
+import type { Watches } from '../../watch/watches.ts';
+import type { EtcdKeyspace, Position } from '../keyspace.ts';
+import type { RequestHandler, ResponseStream } from '../streams.ts';
+import { EventSender, pauseOrThrow } from './events.ts';
+import { Passes } from './passes.ts';
+import { MAX_PERIODS_AT_ONCE, type QuietPeriods } from './quiet-periods.ts';
+import type { QuietPeriod } from './quiet-rows.ts';
+import { Watcher } from './watcher.ts';
 
 export interface WatchStreamOptions {
   readonly watches: Watches;

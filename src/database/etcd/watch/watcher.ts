@@ -1,7 +1,7 @@
-import type { Revision } from '../../../base/times.js';
-import { EVENT_TYPE, type WatchCreateRequest } from '../../../encoding/codec/etcd-messages.js';
-import type { TopicListener } from '../../watch/topic.js';
-import type { Watch } from '../../watch/watch.js';
+import type { Revision } from '../../../base/times.ts';
+import { EVENT_TYPE, type WatchCreateRequest } from '../../../encoding/codec/etcd-messages.ts';
+import type { TopicListener } from '../../watch/topic.ts';
+import type { Watch } from '../../watch/watch.ts';
 
 /** One watch of a stream. It holds a position, and never any changes. */
 export class Watcher implements TopicListener {

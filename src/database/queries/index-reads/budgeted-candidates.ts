@@ -3,11 +3,11 @@
 // It gives up once it has cost a part of that scan, unless its remaining rows cost less than the scan, or it advances so
 // fast that the whole read does. So a read that stops advancing wastes at most about one scan.
 
-import { CairnError } from '../../../base/errors.js';
-import { spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
-import type { Candidates, PlanRead } from '../plan.js';
-import { Sample } from '../planner/sample.js';
-import { startOf } from '../scan-candidates.js';
+import { CairnError } from '../../../base/errors.ts';
+import { spaceOf, USER_DATA } from '../../../storage/lsm/row-key.ts';
+import type { Candidates, PlanRead } from '../plan.ts';
+import { Sample } from '../planner/sample.ts';
+import { startOf } from '../scan-candidates.ts';
 
 /** The query catches this error and scans, so no client sees it. */
 export const SCAN_IS_CHEAPER: CairnError = new CairnError('index_refused', 'a scan is cheaper than the index');

@@ -5,29 +5,29 @@
 // The attempt gives up at anything unusual: a missing replica, an intent, an irregular row, many rows, or an error.
 // The query is then planned and read like any other, at the same timestamp (rule point-queries-change-no-answer).
 
-import { copyBytes, startsWith } from '../../../base/bytes.js';
-import { errorOrThrow } from '../../../base/errors.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { partitionOf } from '../../../base/placement.js';
-import type { Revision } from '../../../base/times.js';
-import { DiskError } from '../../../ports/disk.js';
-import type { Group } from '../../../replication/groups/group.js';
-import { BLOCKED, FOUND, type Engine } from '../../../storage/engine/engine.js';
-import type { Lookup } from '../../../storage/engine/lookup.js';
-import { isAbsentAt } from '../../../storage/lsm/record.js';
-import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
-import type { Indexes } from '../../indexes/indexes.js';
-import { mustBeKept } from '../../../storage/engine/history-gone.js';
-import type { ReplicaTimestamp } from '../../reads/replica-reads/replica-reads.js';
-import { CursorItem } from '../../reads/record-view.js';
-import type { IntentGate } from '../../transactions/intent-gate.js';
-import { PageCollector } from '../collector.js';
-import type { RunningQuery } from '../page-read.js';
-import { withKey } from '../planner/access-path.js';
-import { behind } from '../planner/allowed-keys.js';
-import { FEW_ROWS } from '../planner/costs.js';
-import type { PointPlan } from '../planner/point-plan.js';
-import { RankView } from '../rank.js';
+import { copyBytes, startsWith } from '../../../base/bytes.ts';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { partitionOf } from '../../../base/placement.ts';
+import type { Revision } from '../../../base/times.ts';
+import { DiskError } from '../../../ports/disk.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import { BLOCKED, FOUND, type Engine } from '../../../storage/engine/engine.ts';
+import type { Lookup } from '../../../storage/engine/lookup.ts';
+import { isAbsentAt } from '../../../storage/lsm/record.ts';
+import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.ts';
+import type { Indexes } from '../../indexes/indexes.ts';
+import { mustBeKept } from '../../../storage/engine/history-gone.ts';
+import type { ReplicaTimestamp } from '../../reads/replica-reads/replica-reads.ts';
+import { CursorItem } from '../../reads/record-view.ts';
+import type { IntentGate } from '../../transactions/intent-gate.ts';
+import { PageCollector } from '../collector.ts';
+import type { RunningQuery } from '../page-read.ts';
+import { withKey } from '../planner/access-path.ts';
+import { behind } from '../planner/allowed-keys.ts';
+import { FEW_ROWS } from '../planner/costs.ts';
+import type { PointPlan } from '../planner/point-plan.ts';
+import { RankView } from '../rank.ts';
 
 /** The attempt waits for one disk read at a time. A planned read is faster beyond this, because it reads ahead. */
 const MAX_WAITS = 4;

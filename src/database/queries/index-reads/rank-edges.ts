@@ -3,13 +3,13 @@
 // an *edge*. If the index covers only a part of the sort order, or only the beginning of a long value, some rows tie with
 // the rank. The scan always includes these rows, because only their values determine their order.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import { MAX_INDEXED_KEY_BYTES } from '../../commands/index-rows.js';
-import { ascendingKey, isCut } from '../../../encoding/json/filter/order-key.js';
-import { joined, withKey, type AccessPath, type RowRange } from '../planner/access-path.js';
-import { behind } from '../planner/allowed-keys.js';
-import { keyDirectionOf, type Rank } from '../rank.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import { MAX_INDEXED_KEY_BYTES } from '../../commands/index-rows.ts';
+import { ascendingKey, isCut } from '../../../encoding/json/filter/order-key.ts';
+import { joined, withKey, type AccessPath, type RowRange } from '../planner/access-path.ts';
+import { behind } from '../planner/allowed-keys.ts';
+import { keyDirectionOf, type Rank } from '../rank.ts';
 
 /** The index rows in [start, end) rank on this `side` of a rank. All other rows are in the order of the scan. */
 interface Zone {

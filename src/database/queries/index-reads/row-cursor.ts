@@ -1,11 +1,11 @@
-import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Cursor } from '../../../storage/lsm/cursor.js';
-import type { AccessPath, RowRange } from '../planner/access-path.js';
-import type { Rank } from '../rank.js';
-import { edgeBefore, rowsLeft, type Progress } from './rank-edges.js';
-import { SkipScan } from './skip-scan.js';
+import { compareBytes, compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { Cursor } from '../../../storage/lsm/cursor.ts';
+import type { AccessPath, RowRange } from '../planner/access-path.ts';
+import type { Rank } from '../rank.ts';
+import { edgeBefore, rowsLeft, type Progress } from './rank-edges.ts';
+import { SkipScan } from './skip-scan.ts';
 
 /** The rows of one range that can still give an item of the page, in the order of reading. */
 export class RowCursor {

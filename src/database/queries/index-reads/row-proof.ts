@@ -10,18 +10,18 @@ import {
   operandTime,
   type FilterNode,
   type Operand,
-} from '../../../encoding/json/filter/filter.js';
+} from '../../../encoding/json/filter/filter.ts';
 import {
   MAX_ORDER_KEY_BYTES,
   MAX_ORDERED_LENGTH,
   MIN_CUT_KEY_BYTES,
   isCut,
   orderKeyEnd,
-} from '../../../encoding/json/filter/order-key.js';
-import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.js';
-import type { Path } from '../../../encoding/json/filter/path.js';
-import type { AccessPath } from '../planner/access-path.js';
-import { RankView } from '../rank.js';
+} from '../../../encoding/json/filter/order-key.ts';
+import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.ts';
+import type { Path } from '../../../encoding/json/filter/path.ts';
+import type { AccessPath } from '../planner/access-path.ts';
+import { RankView } from '../rank.ts';
 
 /** A character has at most 3 bytes. So no other value has the order key of an operand with a shorter text. */
 const MAX_EXACT_CHARACTERS = MAX_ORDERED_LENGTH / 3;

@@ -2,13 +2,13 @@
 // least to its greatest value, because a seek in each partition for each value would be wasted where
 // the values are neighbours. A skip scan steps over a few unwanted rows, and seeks over many.
 
-import { compareRanges, equalRanges } from '../../../base/bytes.js';
-import type { Cursor } from '../../../storage/lsm/cursor.js';
-import { LATEST } from '../../../storage/lsm/row-key.js';
-import type { AccessPath, RowRange } from '../planner/access-path.js';
-import { behind } from '../planner/allowed-keys.js';
-import type { Rank } from '../rank.js';
-import { rowsLeft } from './rank-edges.js';
+import { compareRanges, equalRanges } from '../../../base/bytes.ts';
+import type { Cursor } from '../../../storage/lsm/cursor.ts';
+import { LATEST } from '../../../storage/lsm/row-key.ts';
+import type { AccessPath, RowRange } from '../planner/access-path.ts';
+import { behind } from '../planner/allowed-keys.ts';
+import type { Rank } from '../rank.ts';
+import { rowsLeft } from './rank-edges.ts';
 
 type Row = Pick<Cursor, 'key' | 'keyStart' | 'keyLength'>;
 

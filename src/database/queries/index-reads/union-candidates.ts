@@ -4,15 +4,15 @@
 // timestamp (rule first-branch-offers). That needs no memory of the keys that were seen, so it holds across steps,
 // replicas and pages.
 
-import { CairnError } from '../../../base/errors.js';
-import type { ItemView } from '../../../encoding/codec/versions.js';
-import { Matcher } from '../../../encoding/json/filter/matcher.js';
-import { matches } from '../collector.js';
-import type { Candidates, PlanRead, Sink, UnionPlan } from '../plan.js';
-import { joined } from '../planner/access-path.js';
-import { branchesOf, firstMatchFilter, type OrBranch } from '../planner/or-branches.js';
-import type { Rank, RankView } from '../rank.js';
-import { IndexCandidates, type IndexCandidatesOptions } from './index-candidates.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { ItemView } from '../../../encoding/codec/versions.ts';
+import { Matcher } from '../../../encoding/json/filter/matcher.ts';
+import { matches } from '../collector.ts';
+import type { Candidates, PlanRead, Sink, UnionPlan } from '../plan.ts';
+import { joined } from '../planner/access-path.ts';
+import { branchesOf, firstMatchFilter, type OrBranch } from '../planner/or-branches.ts';
+import type { Rank, RankView } from '../rank.ts';
+import { IndexCandidates, type IndexCandidatesOptions } from './index-candidates.ts';
 
 const START = new Uint8Array(0);
 

@@ -5,16 +5,16 @@
 // Values with times in another spelling than the plain one have displaced rows, which a query reads beside the regular
 // rows. A query that compares the text of times reads the spelled rows instead, with other bounds for each spelling.
 
-import { copyBytes, equalRanges } from '../../../base/bytes.js';
-import { isSpelledRow, MAX_INDEXED_KEY_BYTES, SPELLING_BYTES, type Index } from '../../commands/index-rows.js';
-import { conjuncts } from '../../../encoding/json/filter/filter.js';
-import { orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
-import type { Path, PathStep } from '../../../encoding/json/filter/path.js';
-import { PLAIN_SPELLING } from '../../../encoding/json/filter/time.js';
-import { arrayIndex } from '../../../encoding/json/pointer.js';
-import type { AnyRequest } from '../../../encoding/json/query/request.js';
-import { DISPLACED_ROW, INDEX_HEADER_BYTES, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.js';
-import type { Order } from '../rank.js';
+import { copyBytes, equalRanges } from '../../../base/bytes.ts';
+import { isSpelledRow, MAX_INDEXED_KEY_BYTES, SPELLING_BYTES, type Index } from '../../commands/index-rows.ts';
+import { conjuncts } from '../../../encoding/json/filter/filter.ts';
+import { orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
+import type { Path, PathStep } from '../../../encoding/json/filter/path.ts';
+import { PLAIN_SPELLING } from '../../../encoding/json/filter/time.ts';
+import { arrayIndex } from '../../../encoding/json/pointer.ts';
+import type { AnyRequest } from '../../../encoding/json/query/request.ts';
+import { DISPLACED_ROW, INDEX_HEADER_BYTES, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.ts';
+import type { Order } from '../rank.ts';
 import {
   allowedBy,
   allows,
@@ -23,7 +23,7 @@ import {
   restrictionsOf,
   type AllowedKeys,
   type Restriction,
-} from './allowed-keys.js';
+} from './allowed-keys.ts';
 
 /** A range can cost a seek in any partition. A longer `$in` is one range, with a subrange for each value. */
 export const MAX_RANGES = 16;

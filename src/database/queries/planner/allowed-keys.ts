@@ -1,8 +1,8 @@
 // The constraint of a filter on one field of an index, as a set of order keys. The set is a superset: it
 // has the keys of all matching values, and may have other keys too.
 
-import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import { successorOfPrefix } from '../../../base/key-ranges.js';
+import { compareBytes, compareRanges } from '../../../base/bytes.ts';
+import { successorOfPrefix } from '../../../base/key-ranges.ts';
 import {
   conjuncts,
   isContainer,
@@ -11,12 +11,12 @@ import {
   type Comparison,
   type FilterNode,
   type Operand,
-} from '../../../encoding/json/filter/filter.js';
-import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.js';
-import { isCut, NULL_KEY, NUMBER_KEYS, operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.js';
-import type { Path } from '../../../encoding/json/filter/path.js';
-import { PLAIN_SPELLING, SECONDS_BYTES } from '../../../encoding/json/filter/time.js';
-import { dividesTimes, edgeOfSpelling, type TextBound } from './text-bounds.js';
+} from '../../../encoding/json/filter/filter.ts';
+import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.ts';
+import { isCut, NULL_KEY, NUMBER_KEYS, operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.ts';
+import type { Path } from '../../../encoding/json/filter/path.ts';
+import { PLAIN_SPELLING, SECONDS_BYTES } from '../../../encoding/json/filter/time.ts';
+import { dividesTimes, edgeOfSpelling, type TextBound } from './text-bounds.ts';
 
 /** The order keys in [start, end). With `points` only those, which are distinct and ascending. */
 export interface AllowedKeys {

@@ -1,7 +1,7 @@
 // The cost model. Its unit is one key of a scan. It does no I/O: estimates.ts supplies the counts.
 
-import type { AccessPath } from './access-path.js';
-import type { RowCount } from './sample.js';
+import type { AccessPath } from './access-path.ts';
+import type { RowCount } from './sample.ts';
 
 /** An index row, and the look-up of its value. */
 const ROW_COST = 0.5;

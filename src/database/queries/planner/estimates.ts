@@ -12,13 +12,13 @@
 // The rows of a shared index may not be counted. If all indexes are shared, a short scan therefore wins
 // without a comparison of costs: before 2 if it soon fills the page, and after 2 if the prefix is tiny.
 
-import { errorOrThrow } from '../../../base/errors.js';
-import { IndexRows } from '../../commands/index-rows.js';
-import type { FilterNode } from '../../../encoding/json/filter/filter.js';
-import { Matcher } from '../../../encoding/json/filter/matcher.js';
-import type { TimeSlice } from '../../../ports/slice.js';
-import type { Planning } from '../plan.js';
-import type { AccessPath } from './access-path.js';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { IndexRows } from '../../commands/index-rows.ts';
+import type { FilterNode } from '../../../encoding/json/filter/filter.ts';
+import { Matcher } from '../../../encoding/json/filter/matcher.ts';
+import type { TimeSlice } from '../../../ports/slice.ts';
+import type { Planning } from '../plan.ts';
+import type { AccessPath } from './access-path.ts';
 import {
   byPreference,
   FEW_ROWS,
@@ -29,8 +29,8 @@ import {
   type Counts,
   type Demand,
   type PricedPlan,
-} from './costs.js';
-import type { RowCount, Sample, SampledValue, SampledValues } from './sample.js';
+} from './costs.ts';
+import type { RowCount, Sample, SampledValue, SampledValues } from './sample.ts';
 
 const FIRST_MAX_ROWS = 200;
 const MAX_ROWS_GROWTH = 8;

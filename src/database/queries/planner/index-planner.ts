@@ -1,17 +1,17 @@
 // Chooses between a scan and the indexes that fit a query, and says why (README.md has the steps).
 // It only ever names indexes whose prefix overlaps that of the query, which the user may read.
 
-import { prefixRange } from '../../../base/key-ranges.js';
-import { startsWith } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import type { IndexDefinitionJson } from '../../../base/query-json.js';
-import { conjuncts } from '../../../encoding/json/filter/filter.js';
-import type { Index } from '../../commands/index-rows.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Indexes } from '../../indexes/indexes.js';
-import { indexNotFound } from '../../index-catalog/index-definitions.js';
-import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
-import { UnionCandidates } from '../index-reads/union-candidates.js';
+import { prefixRange } from '../../../base/key-ranges.ts';
+import { startsWith } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { IndexDefinitionJson } from '../../../base/query-json.ts';
+import { conjuncts } from '../../../encoding/json/filter/filter.ts';
+import type { Index } from '../../commands/index-rows.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { Indexes } from '../../indexes/indexes.ts';
+import { indexNotFound } from '../../index-catalog/index-definitions.ts';
+import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.ts';
+import { UnionCandidates } from '../index-reads/union-candidates.ts';
 import {
   scanPlanOf,
   type Candidates,
@@ -21,15 +21,15 @@ import {
   type Planner,
   type Planning,
   type PlanRead,
-} from '../plan.js';
-import { unlessDamaged } from '../../../replication/groups/damage-refusal.js';
-import { AccessPath, agreesWith, wantedOf, type Wanted } from './access-path.js';
-import type { PricedPlan, Union } from './costs.js';
-import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.js';
-import { irregularWarnings } from './irregular-values.js';
-import { Sample } from './sample.js';
-import { suggestIndex } from './suggestion.js';
-import { findUnions, type UnionSearch } from './unions.js';
+} from '../plan.ts';
+import { unlessDamaged } from '../../../replication/groups/damage-refusal.ts';
+import { AccessPath, agreesWith, wantedOf, type Wanted } from './access-path.ts';
+import type { PricedPlan, Union } from './costs.ts';
+import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.ts';
+import { irregularWarnings } from './irregular-values.ts';
+import { Sample } from './sample.ts';
+import { suggestIndex } from './suggestion.ts';
+import { findUnions, type UnionSearch } from './unions.ts';
 
 export interface IndexPlannerOptions extends IndexCandidatesOptions {
   readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole' | 'list' | 'ordersTimesFrom'>;

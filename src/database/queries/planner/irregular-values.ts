@@ -1,5 +1,5 @@
-import type { AccessPath } from './access-path.js';
-import type { Sample } from './sample.js';
+import type { AccessPath } from './access-path.ts';
+import type { Sample } from './sample.ts';
 
 const MAX_COUNTED_ROWS = 10_000;
 const CAUSES = 'more than 100 elements in a field with [], an array in a field without [], or a key above 1,024 bytes';

@@ -1,7 +1,7 @@
 // Splits a filter at one `$or`, so that each branch can be read with its own index. Every node derives the branches
 // from the request, so changing this derivation requires a new cluster version.
 
-import { allOf, conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.js';
+import { allOf, conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.ts';
 
 export interface OrBranch {
   /** The conditions inside the `$or`. */

@@ -1,14 +1,14 @@
 // A point query fixes every field of the only index that it can use, and asks for the first page without a sort. Its
 // plan follows from this shape alone, so it needs no access path and no estimates. index-reads/point-query.ts runs it.
 
-import { startsWith } from '../../../base/bytes.js';
-import type { KeyRange } from '../../../base/key-ranges.js';
-import { conjuncts } from '../../../encoding/json/filter/filter.js';
-import type { QueryRequest } from '../../../encoding/json/query/request.js';
-import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.js';
-import { rowsProve } from '../index-reads/row-proof.js';
-import { agreesWith, joined } from './access-path.js';
-import { restrictionsOf, type Restriction } from './allowed-keys.js';
+import { startsWith } from '../../../base/bytes.ts';
+import type { KeyRange } from '../../../base/key-ranges.ts';
+import { conjuncts } from '../../../encoding/json/filter/filter.ts';
+import type { QueryRequest } from '../../../encoding/json/query/request.ts';
+import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.ts';
+import { rowsProve } from '../index-reads/row-proof.ts';
+import { agreesWith, joined } from './access-path.ts';
+import { restrictionsOf, type Restriction } from './allowed-keys.ts';
 
 export interface PointPlan {
   readonly request: QueryRequest;

@@ -2,20 +2,20 @@
 // in it, and needs no statistics that could grow old. It sees only keys under the prefix of the query,
 // so that its choice tells nothing about others.
 
-import { copyBytes } from '../../../base/bytes.js';
-import { errorOrThrow } from '../../../base/errors.js';
-import { immediateSuccessor, type KeyRange } from '../../../base/key-ranges.js';
-import type { Revision } from '../../../base/times.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { ScanRange } from '../../../storage/engine/range-cursors.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { Cursor } from '../../../storage/lsm/cursor.js';
-import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
-import { DiskError } from '../../../ports/disk.js';
-import type { TimeSlice } from '../../../ports/slice.js';
-import { RecordView } from '../../reads/record-view.js';
-import { SkipScan } from '../index-reads/skip-scan.js';
-import type { AccessPath } from './access-path.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { immediateSuccessor, type KeyRange } from '../../../base/key-ranges.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { ScanRange } from '../../../storage/engine/range-cursors.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { Cursor } from '../../../storage/lsm/cursor.ts';
+import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.ts';
+import { DiskError } from '../../../ports/disk.ts';
+import type { TimeSlice } from '../../../ports/slice.ts';
+import { RecordView } from '../../reads/record-view.ts';
+import { SkipScan } from '../index-reads/skip-scan.ts';
+import type { AccessPath } from './access-path.ts';
 
 /** Copies of values end at this size. */
 const MAX_VALUE_BYTES = 512 << 10;

@@ -2,15 +2,15 @@
 // against the other plans as if it existed, with rows that are computed from sampled values. So the
 // planner chooses a suggested index once it is ready.
 
-import type { IndexDefinitionJson } from '../../../base/query-json.js';
-import { ARRAY_SUFFIX, Index } from '../../commands/index-rows.js';
-import { PathReader } from '../../../encoding/json/filter/path-reader.js';
-import type { Path } from '../../../encoding/json/filter/path.js';
-import type { AnyRequest } from '../../../encoding/json/query/request.js';
-import { MAX_INDEX_FIELDS, meaningOf } from '../../index-catalog/index-definitions.js';
-import { AccessPath, type Wanted } from './access-path.js';
-import { idealPath, rankPlans, rowsOfValues, type Contest } from './estimates.js';
-import type { RowCount, Sample, SampledValue } from './sample.js';
+import type { IndexDefinitionJson } from '../../../base/query-json.ts';
+import { ARRAY_SUFFIX, Index } from '../../commands/index-rows.ts';
+import { PathReader } from '../../../encoding/json/filter/path-reader.ts';
+import type { Path } from '../../../encoding/json/filter/path.ts';
+import type { AnyRequest } from '../../../encoding/json/query/request.ts';
+import { MAX_INDEX_FIELDS, meaningOf } from '../../index-catalog/index-definitions.ts';
+import { AccessPath, type Wanted } from './access-path.ts';
+import { idealPath, rankPlans, rowsOfValues, type Contest } from './estimates.ts';
+import type { RowCount, Sample, SampledValue } from './sample.ts';
 
 const VALUES_AT_EACH_END = 1024;
 /** The number of keys only scales the rows of the values, and needs no more precision. */

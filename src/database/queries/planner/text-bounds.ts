@@ -2,10 +2,10 @@
 // time's instant. For the times of one spelling, the two orders agree up to the second, so this file translates the bound
 // into the order key at which that spelling passes it.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.js';
-import { bytesOfString } from '../../../encoding/json/filter/strings.js';
-import { partsOfSpelling, SECONDS_BYTES } from '../../../encoding/json/filter/time.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.ts';
+import { bytesOfString } from '../../../encoding/json/filter/strings.ts';
+import { partsOfSpelling, SECONDS_BYTES } from '../../../encoding/json/filter/time.ts';
 
 const EARLIEST = '0000-01-01T00:00:00';
 const FIRST_SECOND = Date.parse(`${EARLIEST}Z`) / 1000;

@@ -1,15 +1,15 @@
 // A union answers an `$or` by reading one index for each branch. This file finds the possible unions of a query. They
 // then compete with the scan and the single indexes (estimates.ts).
 
-import { conjuncts } from '../../../encoding/json/filter/filter.js';
-import type { Index } from '../../commands/index-rows.js';
-import type { Planning } from '../plan.js';
-import { AccessPath, wantedOf } from './access-path.js';
-import { restrictionsOf } from './allowed-keys.js';
-import type { Union } from './costs.js';
-import { contestOf, idealPath, rankPlans } from './estimates.js';
-import { branchesOf, type OrBranch } from './or-branches.js';
-import type { Sample } from './sample.js';
+import { conjuncts } from '../../../encoding/json/filter/filter.ts';
+import type { Index } from '../../commands/index-rows.ts';
+import type { Planning } from '../plan.ts';
+import { AccessPath, wantedOf } from './access-path.ts';
+import { restrictionsOf } from './allowed-keys.ts';
+import type { Union } from './costs.ts';
+import { contestOf, idealPath, rankPlans } from './estimates.ts';
+import { branchesOf, type OrBranch } from './or-branches.ts';
+import type { Sample } from './sample.ts';
 
 /** Each branch is planned separately, and costs seeks in every partition. */
 export const MAX_UNION_BRANCHES = 32;

@@ -1,8 +1,8 @@
-import { NO_BYTES } from '../../../base/bytes.js';
-import { checkIndexes } from '../../../encoding/codec/part-protocol.js';
-import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../../replication/peers/rpc.js';
-import type { RequestedReplicas } from '../replica-reads/replica-read-server.js';
+import { NO_BYTES } from '../../../base/bytes.ts';
+import { checkIndexes } from '../../../encoding/codec/part-protocol.ts';
+import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../../replication/peers/rpc.ts';
+import type { RequestedReplicas } from '../replica-reads/replica-read-server.ts';
 
 export interface ChunkRequest extends RequestedReplicas {
   readonly startKey: Uint8Array;

@@ -1,11 +1,11 @@
-import { CairnError } from '../../../base/errors.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { SharedScan } from '../../../storage/engine/shared-scan.js';
-import type { Executor } from '../../../ports/executor.js';
-import { PinCache } from '../replica-reads/pin-cache.js';
-import { readReplicas, type ReplicaReadServerOptions } from '../replica-reads/replica-read-server.js';
-import { readMorsel } from '../table-reads.js';
-import type { ChunkRequest, BackupChunk } from './chunk-rpc.js';
+import { CairnError } from '../../../base/errors.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { SharedScan } from '../../../storage/engine/shared-scan.ts';
+import type { Executor } from '../../../ports/executor.ts';
+import { PinCache } from '../replica-reads/pin-cache.ts';
+import { readReplicas, type ReplicaReadServerOptions } from '../replica-reads/replica-read-server.ts';
+import { readMorsel } from '../table-reads.ts';
+import type { ChunkRequest, BackupChunk } from './chunk-rpc.ts';
 
 export interface ReadChunkInput {
   readonly scan: SharedScan;

@@ -7,21 +7,21 @@
 // reads which keys. Whenever the pool is full, late or failing, the main thread reads the next keys, and
 // then tries the pool again. It also reports a damaged table in its usual way.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { partitionOfRange } from '../../../base/placement.js';
-import type { Revision } from '../../../base/times.js';
-import type { PartRange } from '../../../encoding/codec/part-protocol.js';
-import { DiskError } from '../../../ports/disk.js';
-import { NodeScan, type NodeScanOptions } from '../node-scan.js';
-import { passIntents, readableSpaces } from '../replica-checks.js';
-import { giveItem } from '../scan-items.js';
-import type { ItemSource, TakeItem } from '../scan.js';
-import { rangeAfter } from '../user-keys.js';
-import type { Reduction, Summary } from './reductions.js';
-import type { ReduceScanOutput } from './scan-job.js';
-import type { Morsel, MorselJob, ScanPool } from './scan-pool.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { partitionOfRange } from '../../../base/placement.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { PartRange } from '../../../encoding/codec/part-protocol.ts';
+import { DiskError } from '../../../ports/disk.ts';
+import { NodeScan, type NodeScanOptions } from '../node-scan.ts';
+import { passIntents, readableSpaces } from '../replica-checks.ts';
+import { giveItem } from '../scan-items.ts';
+import type { ItemSource, TakeItem } from '../scan.ts';
+import { rangeAfter } from '../user-keys.ts';
+import type { Reduction, Summary } from './reductions.ts';
+import type { ReduceScanOutput } from './scan-job.ts';
+import type { Morsel, MorselJob, ScanPool } from './scan-pool.ts';
 
 /**
  * How long a scan waits for a morsel. Giving up wastes the job, on a machine that is short of

@@ -1,14 +1,14 @@
 // What a worker makes of the keys in a morsel of a scan. A new kind is a member of `Reduction`, a
 // class here, and a case in `reducerOf`. A higher layer brings its own `Reducer` in a `MorselJob`.
 
-import type { ClockSteps } from '../../../base/clock-steps.js';
-import { copyBytes, compareBytes } from '../../../base/bytes.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
-import type { Cursor } from '../../../storage/lsm/cursor.js';
-import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
-import { CursorItem } from '../record-view.js';
+import type { ClockSteps } from '../../../base/clock-steps.ts';
+import { copyBytes, compareBytes } from '../../../base/bytes.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.ts';
+import type { Cursor } from '../../../storage/lsm/cursor.ts';
+import { KeyBuffer } from '../../../storage/lsm/key-buffer.ts';
+import { CursorItem } from '../record-view.ts';
 
 export type Reduction =
   | { readonly kind: 'count' }

@@ -1,8 +1,8 @@
-import { copyBytes, NO_BYTES } from '../../../base/bytes.js';
-import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
-import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import { reducerOf, type Reducer, type Reduction, type Summary } from './reductions.js';
+import { copyBytes, NO_BYTES } from '../../../base/bytes.ts';
+import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.ts';
+import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import { reducerOf, type Reducer, type Reduction, type Summary } from './reductions.ts';
 
 export interface ReduceScanInput {
   readonly scan: SharedScan;

@@ -1,9 +1,9 @@
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { ScanRange } from '../../../storage/engine/range-cursors.js';
-import type { SharedScan } from '../../../storage/engine/shared-scan.js';
-import type { Executor } from '../../../ports/executor.js';
-import type { Reduction } from './reductions.js';
-import type { ReduceScanOutput, ScanJobs } from './scan-job.js';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { ScanRange } from '../../../storage/engine/range-cursors.ts';
+import type { SharedScan } from '../../../storage/engine/shared-scan.ts';
+import type { Executor } from '../../../ports/executor.ts';
+import type { Reduction } from './reductions.ts';
+import type { ReduceScanOutput, ScanJobs } from './scan-job.ts';
 
 export interface ScanPoolLimits {
   /** The main thread reads this many keys of a scan itself, so a short one waits for no worker. */

@@ -1,13 +1,13 @@
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import { MAX_PEER_REVISION, peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../../encoding/codec/varint.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { Rpc } from '../../../replication/peers/rpc.js';
-import type { Configuration } from '../../../replication/raft/configuration.js';
-import type { MemberId } from '../../../replication/raft/entry.js';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import { MAX_PEER_REVISION, peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../../encoding/codec/varint.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { Rpc } from '../../../replication/peers/rpc.ts';
+import type { Configuration } from '../../../replication/raft/configuration.ts';
+import type { MemberId } from '../../../replication/raft/entry.ts';
 
 /** Member `from` asks member `to` whether it is still in `term`. One of the two leads that term. */
 export interface TermQuestion {

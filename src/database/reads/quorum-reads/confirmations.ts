@@ -7,16 +7,16 @@
 // reads: the leader where it follows, and one follower where it leads. No Raft core takes part, and
 // no clock is trusted. Whatever is unusual is confirmed by a ReadIndex round.
 
-import { errorOrThrow } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { MemberId } from '../../../replication/raft/entry.js';
-import type { Raft } from '../../../replication/raft/raft.js';
-import type { Freshness } from '../freshness.js';
-import { ReadConfirmation } from '../read-confirmation.js';
-import { cover } from '../set-cover.js';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { MemberId } from '../../../replication/raft/entry.ts';
+import type { Raft } from '../../../replication/raft/raft.ts';
+import type { Freshness } from '../freshness.ts';
+import { ReadConfirmation } from '../read-confirmation.ts';
+import { cover } from '../set-cover.ts';
 import {
   areQuorum,
   CONFIRM,
@@ -24,9 +24,9 @@ import {
   NOT_CONFIRMED,
   type ConfirmedTerms,
   type TermQuestion,
-} from './confirm-rpc.js';
-import type { RankedPeer, PeerRanks } from './peer-ranks.js';
-import type { RoundSchedule } from './round-schedule.js';
+} from './confirm-rpc.ts';
+import type { RankedPeer, PeerRanks } from './peer-ranks.ts';
+import type { RoundSchedule } from './round-schedule.ts';
 
 interface Question extends TermQuestion {
   readonly raft: Raft;

@@ -1,14 +1,14 @@
 // The RPC of remote-gets.ts. Both bodies are varints and byte strings without field tags (see GETS in peer.proto). The
 // decoded keys and values are views of the received frame.
 
-import { copyInto } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import type { Principal } from '../../../base/principal.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../../encoding/codec/varint.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { Rpc } from '../../../replication/peers/rpc.js';
-import type { MemberId } from '../../../replication/raft/entry.js';
+import { copyInto } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { Principal } from '../../../base/principal.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../../encoding/codec/varint.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { Rpc } from '../../../replication/peers/rpc.ts';
+import type { MemberId } from '../../../replication/raft/entry.ts';
 
 export interface ForwardedGet {
   readonly bytes: Uint8Array;

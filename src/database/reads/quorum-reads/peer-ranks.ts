@@ -3,10 +3,10 @@
 // chooses few nodes that cover its partitions (set-cover.ts). A partition gives up its fastest follower only for
 // a follower that is equally near and responsive.
 
-import { bugPlanted } from '../../../base/mutations.js';
-import type { RoundTrips } from '../../../replication/peers/round-trips.js';
-import type { Clock } from '../../../ports/clock.js';
-import { SAME_ZONE_MS } from '../set-cover.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { RoundTrips } from '../../../replication/peers/round-trips.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { SAME_ZONE_MS } from '../set-cover.ts';
 
 /** A node that is silent for this long delays no more reads: they take another path. */
 export const CONFIRM_TIMEOUT_MS = 250;

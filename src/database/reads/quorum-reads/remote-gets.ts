@@ -6,14 +6,14 @@
 // A round sends one request to each node, for all of its keys and terms. A get that is declined or not confirmed is
 // forwarded on its own by the router, which handles all errors and retries.
 
-import { bugPlanted } from '../../../base/mutations.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
-import { NO_MEMBER } from '../../../replication/raft/entry.js';
-import { DECLINED, GETS, type FollowerTerm, type ForwardedGet, type LeaderResult } from './gets-rpc.js';
-import { cover } from '../set-cover.js';
-import type { RankedPeer, PeerRanks } from './peer-ranks.js';
-import type { RoundSchedule } from './round-schedule.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.ts';
+import { NO_MEMBER } from '../../../replication/raft/entry.ts';
+import { DECLINED, GETS, type FollowerTerm, type ForwardedGet, type LeaderResult } from './gets-rpc.ts';
+import { cover } from '../set-cover.ts';
+import type { RankedPeer, PeerRanks } from './peer-ranks.ts';
+import type { RoundSchedule } from './round-schedule.ts';
 
 /** The most keys of one request. */
 export const MAX_GETS = 256;

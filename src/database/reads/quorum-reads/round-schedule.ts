@@ -5,11 +5,11 @@
 // A node with few reads never waits. A busy node waits neither for another zone nor for a node that was late, and at
 // most LATE_MS for a node that has just stalled.
 
-import { CairnError } from '../../../base/errors.js';
-import { detour } from '../../../base/failpoints.js';
-import type { PeerCall, Rpc } from '../../../replication/peers/rpc.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import { CONFIRM_TIMEOUT_MS, LATE_MS, type RankedPeer, type PeerRanks } from './peer-ranks.js';
+import { CairnError } from '../../../base/errors.ts';
+import { detour } from '../../../base/failpoints.ts';
+import type { PeerCall, Rpc } from '../../../replication/peers/rpc.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import { CONFIRM_TIMEOUT_MS, LATE_MS, type RankedPeer, type PeerRanks } from './peer-ranks.ts';
 
 /** A node is busy while this many reads are collected, or belong to rounds in progress. */
 export const BUSY_READS = 16;

@@ -1,9 +1,9 @@
-import { copyBytes } from '../../../base/bytes.js';
-import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { PartItems, writePartItem } from '../../../encoding/codec/part-items.js';
-import type { StoredItem } from '../../../encoding/codec/versions.js';
-import { giveItem } from '../scan-items.js';
-import type { ItemSource, TakeItem } from '../scan.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { PartItems, writePartItem } from '../../../encoding/codec/part-items.ts';
+import type { StoredItem } from '../../../encoding/codec/versions.ts';
+import { giveItem } from '../scan-items.ts';
+import type { ItemSource, TakeItem } from '../scan.ts';
 
 /** Takes the items of a read in the encoding of `PartItems`, and may keep the bytes. */
 export type TakePage = (page: Uint8Array) => void;

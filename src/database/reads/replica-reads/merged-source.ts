@@ -1,9 +1,9 @@
-import { compareRanges } from '../../../base/bytes.js';
-import { PartItems } from '../../../encoding/codec/part-items.js';
-import { countItems } from '../scan-items.js';
-import type { ItemSource, TakeItem } from '../scan.js';
-import { collectPage, NO_ITEMS, pageOf, type EncodedSource } from './encoded-pages.js';
-import { pageShare } from './page-share.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import { PartItems } from '../../../encoding/codec/part-items.ts';
+import { countItems } from '../scan-items.ts';
+import type { ItemSource, TakeItem } from '../scan.ts';
+import { collectPage, NO_ITEMS, pageOf, type EncodedSource } from './encoded-pages.ts';
+import { pageShare } from './page-share.ts';
 
 export interface Share {
   readonly source: EncodedSource;

@@ -1,4 +1,4 @@
-import { detour } from '../../../base/failpoints.js';
+import { detour } from '../../../base/failpoints.ts';
 
 /**
  * How many of a page's `limit` items to request from a fraction of the partitions. Keys are spread evenly, so these

@@ -1,7 +1,7 @@
-import type { Revision } from '../../../base/times.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { RevisionPin } from '../../../storage/engine/tree/history.js';
-import type { Clock } from '../../../ports/clock.js';
+import type { Revision } from '../../../base/times.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { RevisionPin } from '../../../storage/engine/tree/history.ts';
+import type { Clock } from '../../../ports/clock.ts';
 
 /** A reader that asks for its next page later than this is too slow, or gone. */
 export const MAX_PAGE_PAUSE_MS = 60_000;

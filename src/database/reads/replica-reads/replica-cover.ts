@@ -3,9 +3,9 @@
 // a few nodes that together have all its partitions: a *cover*, which the greedy algorithm for set cover chooses. Among
 // equally useful nodes, each reader prefers the nodes whose names follow its own, so that readers choose different nodes.
 
-import { preferring } from '../../../base/preferring.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { cover, SAME_ZONE_MS } from '../set-cover.js';
+import { preferring } from '../../../base/preferring.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { cover, SAME_ZONE_MS } from '../set-cover.ts';
 
 export interface ReplicaCoverOptions extends Pick<ClusterContext, 'nodeId' | 'clock' | 'roundTrips'> {
   /** False for a node that is disconnected, silent or slow. */

@@ -1,31 +1,31 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { AdmissionQueue, WAIT_SHARE } from '../../../ports/admission-queue.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
-import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import { partitionOf } from '../../../base/placement.js';
-import { failpoint } from '../../../base/failpoints.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { AdmissionQueue, WAIT_SHARE } from '../../../ports/admission-queue.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.ts';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import { partitionOf } from '../../../base/placement.ts';
+import { failpoint } from '../../../base/failpoints.ts';
 import {
   encodePartRequest,
   type PartResponse,
   type PartPage,
   type PartRequest,
-} from '../../../encoding/codec/part-protocol.js';
-import type { StoredItem } from '../../../encoding/codec/versions.js';
-import type { Group } from '../../../replication/groups/group.js';
-import { pinHistory } from '../../../storage/engine/history-gone.js';
-import type { SliceScheduler } from '../../../ports/slice-scheduler.js';
-import { scanReplicas } from '../pool/pooled-scan.js';
-import type { ScanPool } from '../pool/scan-pool.js';
-import { readVersion } from '../read-version.js';
-import { countItems } from '../scan-items.js';
-import type { Gate } from '../../transactions/intent-gate.js';
-import { collectPage, pageOf } from './encoded-pages.js';
-import { PinCache } from './pin-cache.js';
+} from '../../../encoding/codec/part-protocol.ts';
+import type { StoredItem } from '../../../encoding/codec/versions.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import { pinHistory } from '../../../storage/engine/history-gone.ts';
+import type { SliceScheduler } from '../../../ports/slice-scheduler.ts';
+import { scanReplicas } from '../pool/pooled-scan.ts';
+import type { ScanPool } from '../pool/scan-pool.ts';
+import { readVersion } from '../read-version.ts';
+import { countItems } from '../scan-items.ts';
+import type { Gate } from '../../transactions/intent-gate.ts';
+import { collectPage, pageOf } from './encoded-pages.ts';
+import { PinCache } from './pin-cache.ts';
 
 export interface ReplicaReadServerOptions extends Pick<
   ClusterContext,

@@ -1,10 +1,10 @@
-import { CairnError, type ErrorCode } from '../../../base/errors.js';
-import { detour } from '../../../base/failpoints.js';
-import type { Revision } from '../../../base/times.js';
-import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
-import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import type { CompleteIndexes } from '../timestamps/read-timestamps.js';
+import { CairnError, type ErrorCode } from '../../../base/errors.ts';
+import { detour } from '../../../base/failpoints.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.ts';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import type { CompleteIndexes } from '../timestamps/read-timestamps.ts';
 import {
   decodePartResponse,
   decodePartRequest,
@@ -12,15 +12,15 @@ import {
   encodePartRequest,
   type PartResponse,
   type PartRequest,
-} from '../../../encoding/codec/part-protocol.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../../replication/peers/rpc.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { ResponseMemory } from '../../../ports/response-memory.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import { itemsOf } from './encoded-pages.js';
-import type { ReplicaReadServer, ReplicaReadServerOptions } from './replica-read-server.js';
-import { ReplicaCover, type PartitionsByNode, type ReplicaCoverOptions } from './replica-cover.js';
+} from '../../../encoding/codec/part-protocol.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../../replication/peers/rpc.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { ResponseMemory } from '../../../ports/response-memory.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import { itemsOf } from './encoded-pages.ts';
+import type { ReplicaReadServer, ReplicaReadServerOptions } from './replica-read-server.ts';
+import { ReplicaCover, type PartitionsByNode, type ReplicaCoverOptions } from './replica-cover.ts';
 
 /** The peer protocol calls a replica read a *part*. */
 export const PART: Rpc<PartRequest, PartResponse> = {

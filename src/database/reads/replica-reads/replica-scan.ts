@@ -1,8 +1,8 @@
-import type { Revision } from '../../../base/times.js';
-import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
-import type { ItemView } from '../../../encoding/codec/versions.js';
-import type { Scan, TakeItem } from '../scan.js';
-import type { ReplicaSource } from './replica-source.js';
+import type { Revision } from '../../../base/times.ts';
+import type { PinnedTimestamp } from '../timestamps/read-timestamps.ts';
+import type { ItemView } from '../../../encoding/codec/versions.ts';
+import type { Scan, TakeItem } from '../scan.ts';
+import type { ReplicaSource } from './replica-source.ts';
 
 const AHEAD_BYTES = 256 << 10;
 

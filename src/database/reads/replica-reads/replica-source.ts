@@ -1,14 +1,14 @@
-import { bugPlanted } from '../../../base/mutations.js';
-import { PartItems } from '../../../encoding/codec/part-items.js';
-import type { PartPage, PartRange, PartResponse } from '../../../encoding/codec/part-protocol.js';
-import type { ItemView } from '../../../encoding/codec/versions.js';
-import { scanReplicas } from '../pool/pooled-scan.js';
-import type { TakeItem } from '../scan.js';
-import { rangeAfter } from '../user-keys.js';
-import { lastKeyOf, type EncodedSource, type TakePage } from './encoded-pages.js';
-import { MergedSource } from './merged-source.js';
-import type { PartitionsByNode } from './replica-cover.js';
-import { indexesOf, type Failures, type ReplicaTimestamp, type ReplicaReads } from './replica-reads.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { PartItems } from '../../../encoding/codec/part-items.ts';
+import type { PartPage, PartRange, PartResponse } from '../../../encoding/codec/part-protocol.ts';
+import type { ItemView } from '../../../encoding/codec/versions.ts';
+import { scanReplicas } from '../pool/pooled-scan.ts';
+import type { TakeItem } from '../scan.ts';
+import { rangeAfter } from '../user-keys.ts';
+import { lastKeyOf, type EncodedSource, type TakePage } from './encoded-pages.ts';
+import { MergedSource } from './merged-source.ts';
+import type { PartitionsByNode } from './replica-cover.ts';
+import { indexesOf, type Failures, type ReplicaTimestamp, type ReplicaReads } from './replica-reads.ts';
 
 /** Items from one node. */
 interface NodeSource extends EncodedSource {

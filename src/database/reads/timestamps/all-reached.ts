@@ -1,10 +1,10 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Timer } from '../../../ports/clock.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
 
 /**
  * How often the history floor is checked while a replica is behind: the snapshot that it needs may

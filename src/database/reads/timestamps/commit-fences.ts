@@ -9,24 +9,24 @@
 // A read of one partition needs no such moment, because the log orders all its writes. The leader
 // only closes the timestamp (rule single-partition-reads-close).
 
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
 import {
   type TimestampResponse,
   type TimestampRequest,
   type Witness,
   EMPTY_TIMESTAMP_RESPONSE,
-} from '../../../encoding/codec/timestamp-protocol.js';
-import { MAX_ROUND_TRIP_MS } from '../../../replication/peers/round-trips.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import { AHEAD } from '../../../replication/groups/host/cluster-clocks.js';
-import type { Transactions } from '../../transactions/transactions.js';
-import { FENCE_ENDED } from './timestamp-round.js';
-import { isStillInTerm, isWitnessed, leaderChanged, localWitnesses } from './witnesses.js';
+} from '../../../encoding/codec/timestamp-protocol.ts';
+import { MAX_ROUND_TRIP_MS } from '../../../replication/peers/round-trips.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import { AHEAD } from '../../../replication/groups/host/cluster-clocks.ts';
+import type { Transactions } from '../../transactions/transactions.ts';
+import { FENCE_ENDED } from './timestamp-round.ts';
+import { isStillInTerm, isWitnessed, leaderChanged, localWitnesses } from './witnesses.ts';
 
 /** This is longer than any reader requests. */
 const MAX_FENCE_MS = 1000 + 4 * MAX_ROUND_TRIP_MS;

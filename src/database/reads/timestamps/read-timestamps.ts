@@ -7,20 +7,20 @@
 // leaders close its timestamp, so that nothing more commits at or below it. A read of one partition
 // needs no fence either. README.md has the proofs.
 
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { Revision } from '../../../base/times.js';
-import type { TimestampResponse, TimestampRequest, Witness } from '../../../encoding/codec/timestamp-protocol.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { RevisionPin } from '../../../storage/engine/tree/history.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import { sleep } from '../../../ports/backoff.js';
-import { allReached, IS_BEHIND, overtaken } from './all-reached.js';
-import type { CommitFences } from './commit-fences.js';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { TimestampResponse, TimestampRequest, Witness } from '../../../encoding/codec/timestamp-protocol.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { RevisionPin } from '../../../storage/engine/tree/history.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { allReached, IS_BEHIND, overtaken } from './all-reached.ts';
+import type { CommitFences } from './commit-fences.ts';
 import {
   addIndexes,
   FENCE_ENDED,
@@ -29,9 +29,9 @@ import {
   NO_FIELDS,
   type CallNode,
   type Confirmed,
-} from './timestamp-round.js';
-import { SharedRounds } from './shared-rounds.js';
-import { bindWitnesses, localWitnesses } from './witnesses.js';
+} from './timestamp-round.ts';
+import { SharedRounds } from './shared-rounds.ts';
+import { bindWitnesses, localWitnesses } from './witnesses.ts';
 
 /**
  * How long the commit fences of one attempt last. Doubles when that was too short, and halves after

@@ -1,7 +1,7 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
 import {
   decodeTimestampResponse,
   decodeTimestampRequest,
@@ -10,9 +10,9 @@ import {
   type TimestampResponse,
   type TimestampRequest,
   type Witness,
-} from '../../../encoding/codec/timestamp-protocol.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../../replication/peers/rpc.js';
+} from '../../../encoding/codec/timestamp-protocol.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../../replication/peers/rpc.ts';
 
 /** The code of the error when a fence has ended by itself before it was confirmed. */
 export const FENCE_ENDED = 'deadline_exceeded';

@@ -11,13 +11,13 @@
 // If every Confirm succeeds, a quorum was still in the leader's term, so no other leader can have been elected (rule
 // witnesses-confirm-scans).
 
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { Witness } from '../../../encoding/codec/timestamp-protocol.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import { isQuorum } from '../../../replication/raft/quorum.js';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Witness } from '../../../encoding/codec/timestamp-protocol.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import { isQuorum } from '../../../replication/raft/quorum.ts';
 
 /** Returns this node's followers of these partitions, each with its current term. */
 export function localWitnesses(groups: readonly Group[], partitions: readonly number[]): Witness[] {

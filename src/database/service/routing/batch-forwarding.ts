@@ -2,18 +2,18 @@
 // That node splits the batch again and answers for each operation. The call is made once: a part
 // that was certainly not executed then goes its own way through the router, like any other write.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { decodeResponse } from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { BATCH_SPEC, batchAnswer } from '../../commands/batch.js';
-import type { Batch, Done, Outcome } from '../../commands/command.js';
-import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.js';
-import type { CommandRoute } from '../../commands/command-spec.js';
-import { exceedsEntry } from '../../commands/write-limits.js';
-import type { BatchSplitting } from './batch-splitting.js';
-import { CALL, isPeerRefusal, ONLY_ID, unknownOutcome } from './routed-call.js';
-import type { Router, RouterOptions } from './router.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { decodeResponse } from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import { BATCH_SPEC, batchAnswer } from '../../commands/batch.ts';
+import type { Batch, Done, Outcome } from '../../commands/command.ts';
+import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.ts';
+import type { CommandRoute } from '../../commands/command-spec.ts';
+import { exceedsEntry } from '../../commands/write-limits.ts';
+import type { BatchSplitting } from './batch-splitting.ts';
+import { CALL, isPeerRefusal, ONLY_ID, unknownOutcome } from './routed-call.ts';
+import type { Router, RouterOptions } from './router.ts';
 
 /** The parts of a larger batch are forwarded separately, so that other calls can pass between them. */
 const MAX_BATCH_BYTES = 1 << 20;

@@ -9,18 +9,18 @@
 // the partition was split in between, and the retry brings only some of the keys to each child.
 
 import { createHash } from 'node:crypto';
-import { CairnError } from '../../../base/errors.js';
-import { batchAnswer, roomForResults } from '../../commands/batch.js';
-import { hasSeveralPlacements, isSplitPermission, placementHashOf } from '../../commands/batch-split.js';
-import type { Batch, BatchOperation, Command, Done, Outcome, Retry } from '../../commands/command.js';
-import { systemKey } from '../../commands/key.js';
-import { partsOf, withSender } from '../../commands/parts.js';
-import { exceedsEntry } from '../../commands/write-limits.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import { unknownOutcome } from './routed-call.js';
-import { RoutedWrite } from './routed-write.js';
-import type { Router } from './router.js';
+import { CairnError } from '../../../base/errors.ts';
+import { batchAnswer, roomForResults } from '../../commands/batch.ts';
+import { hasSeveralPlacements, isSplitPermission, placementHashOf } from '../../commands/batch-split.ts';
+import type { Batch, BatchOperation, Command, Done, Outcome, Retry } from '../../commands/command.ts';
+import { systemKey } from '../../commands/key.ts';
+import { partsOf, withSender } from '../../commands/parts.ts';
+import { exceedsEntry } from '../../commands/write-limits.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { unknownOutcome } from './routed-call.ts';
+import { RoutedWrite } from './routed-write.ts';
+import type { Router } from './router.ts';
 
 /** More pieces need more commits. With fewer, more evaluations are wasted on pieces that are still too large. */
 const PIECES_PER_SPLIT = 8;

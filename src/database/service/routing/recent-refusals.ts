@@ -3,13 +3,13 @@
 // refusal, the node that receives the transactions sends only about as many to that queue as come back from it, and
 // repeats the refusal to the others.
 
-import { CairnError } from '../../../base/errors.js';
-import { xxHash32 } from '../../../base/hash.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { Done, Txn } from '../../commands/command.js';
-import { BY_KEY_BYTES, type Key } from '../../commands/key.js';
-import { keysOf } from '../../commands/txn.js';
-import { isQueueRefusal } from '../../transactions/txn-queue.js';
+import { CairnError } from '../../../base/errors.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { Done, Txn } from '../../commands/command.ts';
+import { BY_KEY_BYTES, type Key } from '../../commands/key.ts';
+import { keysOf } from '../../commands/txn.ts';
+import { isQueueRefusal } from '../../transactions/txn-queue.ts';
 
 /** A queue counts as full for this share of its expected wait, from its latest refusal. */
 const REMEMBERED_SHARE = 1 / 2;

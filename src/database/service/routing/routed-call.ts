@@ -1,10 +1,10 @@
-import { CairnError } from '../../../base/errors.js';
-import { type ErrorFields, type ResponseFields, errorFromWire } from '../../../encoding/codec/client-protocol.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { BYTES, type Rpc } from '../../../replication/peers/rpc.js';
-import type { Timer } from '../../../ports/clock.js';
-import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.js';
-import type { LocalService } from '../service.js';
+import { CairnError } from '../../../base/errors.ts';
+import { type ErrorFields, type ResponseFields, errorFromWire } from '../../../encoding/codec/client-protocol.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { BYTES, type Rpc } from '../../../replication/peers/rpc.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.ts';
+import type { LocalService } from '../service.ts';
 
 /** A call that is forwarded to another node: the bytes of a Request and of its Response. */
 export const CALL: Rpc<Uint8Array, Uint8Array> = { number: peerWire.Rpc.CALL, request: BYTES, response: BYTES };

@@ -1,21 +1,21 @@
-import { copyBytes } from '../../../base/bytes.js';
-import type { CairnError } from '../../../base/errors.js';
-import { rolesField, userField } from '../../../base/principal.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import type { CairnError } from '../../../base/errors.ts';
+import { rolesField, userField } from '../../../base/principal.ts';
 import {
   encodeRequestFrame,
   wire,
   type RequestFields,
   type ResponseFields,
-} from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { Key } from '../../commands/key.js';
-import { storedVersionOf } from '../../commands/txn-codec.js';
-import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.js';
-import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
-import type { LocalService } from '../service.js';
-import { isCorruption } from '../../../storage/engine/damage/read-errors.js';
-import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRoutingRefusal, type Refused } from './routed-call.js';
+} from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { Key } from '../../commands/key.ts';
+import { storedVersionOf } from '../../commands/txn-codec.ts';
+import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.ts';
+import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.ts';
+import type { LocalService } from '../service.ts';
+import { isCorruption } from '../../../storage/engine/damage/read-errors.ts';
+import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRoutingRefusal, type Refused } from './routed-call.ts';
 
 /** Describes one kind of read of a single key: how to run it here, and how to ask another node. */
 export interface KeyRead<Options, T> {

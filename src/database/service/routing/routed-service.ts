@@ -1,20 +1,20 @@
-import { errorOrThrow, startedWithout, type CairnError } from '../../../base/errors.js';
-import { etcdKindOf, etcdPartition } from '../../../base/etcd-keys.js';
-import { featureMissing, type Feature, type Features } from '../../../base/versions.js';
-import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
-import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
-import { BATCH_SPEC } from '../../commands/batch.js';
-import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/command.js';
-import { isAcrossPartitions, isWithin, TXN_SPEC } from '../../commands/txn.js';
-import type { CommandRoute } from '../../commands/command-spec.js';
-import { commandBytes, ownCommand, primaryPartitionOf, specOf } from '../../commands/command-table.js';
-import { callerGone, isAbandoned } from '../../commands/parts.js';
-import type { Key } from '../../commands/key.js';
-import type { AnyRequest } from '../../../encoding/json/query/request.js';
-import type { Queries } from '../../queries/queries.js';
-import type { QueryOptions } from '../../queries/query-options.js';
-import type { LocalGets, RoutedGet } from '../../reads/local-gets.js';
-import type { ReadConfirmation } from '../../reads/read-confirmation.js';
+import { errorOrThrow, startedWithout, type CairnError } from '../../../base/errors.ts';
+import { etcdKindOf, etcdPartition } from '../../../base/etcd-keys.ts';
+import { featureMissing, type Feature, type Features } from '../../../base/versions.ts';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.ts';
+import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.ts';
+import { BATCH_SPEC } from '../../commands/batch.ts';
+import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/command.ts';
+import { isAcrossPartitions, isWithin, TXN_SPEC } from '../../commands/txn.ts';
+import type { CommandRoute } from '../../commands/command-spec.ts';
+import { commandBytes, ownCommand, primaryPartitionOf, specOf } from '../../commands/command-table.ts';
+import { callerGone, isAbandoned } from '../../commands/parts.ts';
+import type { Key } from '../../commands/key.ts';
+import type { AnyRequest } from '../../../encoding/json/query/request.ts';
+import type { Queries } from '../../queries/queries.ts';
+import type { QueryOptions } from '../../queries/query-options.ts';
+import type { LocalGets, RoutedGet } from '../../reads/local-gets.ts';
+import type { ReadConfirmation } from '../../reads/read-confirmation.ts';
 import type {
   MultiGetResult,
   ReadOptions,
@@ -24,20 +24,20 @@ import type {
   TryOptions,
   VersionsOptions,
   VersionsPage,
-} from '../../reads/scan.js';
-import type { Watch } from '../../watch/watch.js';
-import type { Watches, WatchOptions } from '../../watch/watches.js';
-import type { Repeat } from '../../writes/discarded-writes.js';
-import type { IdempotencyReservations } from '../../writes/idempotency/reservations.js';
-import { readTxn } from '../read-txn.js';
-import type { LocalService, NodeStatus, Readiness, Service } from '../service.js';
-import { BatchForwarding } from './batch-forwarding.js';
-import { BatchSplitting } from './batch-splitting.js';
-import { GET_READ, RoutedRead, VERSIONS_READ, type KeyRead, type KeyReadOptions } from './routed-read.js';
-import { isRoutingRefusal } from './routed-call.js';
-import { RecentRefusals } from './recent-refusals.js';
-import { Router, type RouterOptions } from './router.js';
-import { SharedEntries } from './shared-entries.js';
+} from '../../reads/scan.ts';
+import type { Watch } from '../../watch/watch.ts';
+import type { Watches, WatchOptions } from '../../watch/watches.ts';
+import type { Repeat } from '../../writes/discarded-writes.ts';
+import type { IdempotencyReservations } from '../../writes/idempotency/reservations.ts';
+import { readTxn } from '../read-txn.ts';
+import type { LocalService, NodeStatus, Readiness, Service } from '../service.ts';
+import { BatchForwarding } from './batch-forwarding.ts';
+import { BatchSplitting } from './batch-splitting.ts';
+import { GET_READ, RoutedRead, VERSIONS_READ, type KeyRead, type KeyReadOptions } from './routed-read.ts';
+import { isRoutingRefusal } from './routed-call.ts';
+import { RecentRefusals } from './recent-refusals.ts';
+import { Router, type RouterOptions } from './router.ts';
+import { SharedEntries } from './shared-entries.ts';
 
 export interface RoutedServiceOptions extends RouterOptions {
   readonly features: Features;

@@ -1,13 +1,13 @@
-import { CairnError } from '../../../base/errors.js';
-import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.js';
-import type { Command, Done, Outcome } from '../../commands/command.js';
-import { isAbandoned, senderRefusal } from '../../commands/parts.js';
-import { commandBytes, ownCommand } from '../../commands/command-table.js';
-import { isAcrossPartitions } from '../../commands/txn.js';
-import type { LocalService } from '../service.js';
-import { ONLY_ID, RoutedCall, isPeerRefusal, isRoutingRefusal, unknownOutcome, type Refused } from './routed-call.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.ts';
+import type { Command, Done, Outcome } from '../../commands/command.ts';
+import { isAbandoned, senderRefusal } from '../../commands/parts.ts';
+import { commandBytes, ownCommand } from '../../commands/command-table.ts';
+import { isAcrossPartitions } from '../../commands/txn.ts';
+import type { LocalService } from '../service.ts';
+import { ONLY_ID, RoutedCall, isPeerRefusal, isRoutingRefusal, unknownOutcome, type Refused } from './routed-call.ts';
 
 /** A command of one partition. */
 export class RoutedWrite extends RoutedCall {

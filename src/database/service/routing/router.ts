@@ -7,21 +7,21 @@
 // node did not get it, or said that it does not lead. If no node has taken it by its deadline, it
 // fails with `unavailable`. A read may always be retried.
 
-import { CairnError } from '../../../base/errors.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { PartitionLeader, PartitionMap } from '../../../replication/cluster/partition-map.js';
-import { HotResponseReader } from '../../../encoding/codec/client-hot-codec.js';
-import { decodeResponse, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import { isDamageRefusal } from '../../../replication/groups/damage-refusal.js';
-import type { PeerCall } from '../../../replication/peers/rpc.js';
-import type { Clock } from '../../../ports/clock.js';
-import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
-import type { MirrorView } from '../../reads/mirror-view.js';
-import type { RemoteGets } from '../../reads/quorum-reads/remote-gets.js';
-import type { LocalService } from '../service.js';
-import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.js';
-import { WriteLane } from './write-lane.js';
+import { CairnError } from '../../../base/errors.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { PartitionLeader, PartitionMap } from '../../../replication/cluster/partition-map.ts';
+import { HotResponseReader } from '../../../encoding/codec/client-hot-codec.ts';
+import { decodeResponse, type ResponseFields } from '../../../encoding/codec/client-protocol.ts';
+import { isDamageRefusal } from '../../../replication/groups/damage-refusal.ts';
+import type { PeerCall } from '../../../replication/peers/rpc.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.ts';
+import type { MirrorView } from '../../reads/mirror-view.ts';
+import type { RemoteGets } from '../../reads/quorum-reads/remote-gets.ts';
+import type { LocalService } from '../service.ts';
+import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.ts';
+import { WriteLane } from './write-lane.ts';
 
 export interface RouterOptions {
   /** Serves this node's own replicas. */

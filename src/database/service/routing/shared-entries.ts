@@ -7,14 +7,14 @@
 // if no key is in it twice, and only if it is appended in this step. A part that meets a lock, a
 // limit or another leader is written as if it had come alone. So are the parts of a discarded entry.
 
-import { CairnError } from '../../../base/errors.js';
-import { batchAnswer, roomForResults } from '../../commands/batch.js';
-import type { Batch, BatchOperation, Done, Outcome } from '../../commands/command.js';
-import { partsOf } from '../../commands/parts.js';
-import { repeatedKeys } from '../../commands/repeated-keys.js';
-import type { Repeat } from '../../writes/discarded-writes.js';
-import { DiscardedWrite } from '../../../replication/groups/group.js';
-import type { Clock } from '../../../ports/clock.js';
+import { CairnError } from '../../../base/errors.ts';
+import { batchAnswer, roomForResults } from '../../commands/batch.ts';
+import type { Batch, BatchOperation, Done, Outcome } from '../../commands/command.ts';
+import { partsOf } from '../../commands/parts.ts';
+import { repeatedKeys } from '../../commands/repeated-keys.ts';
+import type { Repeat } from '../../writes/discarded-writes.ts';
+import { DiscardedWrite } from '../../../replication/groups/group.ts';
+import type { Clock } from '../../../ports/clock.ts';
 
 /** A larger batch fills its entries by itself. */
 const MAX_OPERATIONS = 512;

@@ -5,9 +5,9 @@
 // So the writes of a partition wait in one queue, in the order of their arrival. They go to another node only after all
 // earlier attempts have returned. That node first gets one write, and the others follow when it has accepted that write.
 
-import { binarySearch } from '../../../base/binary-search.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { EndAttempt, RoutedCall } from './routed-call.js';
+import { binarySearch } from '../../../base/binary-search.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { EndAttempt, RoutedCall } from './routed-call.ts';
 
 /** Attempts that have had no response for this long hold no write back, because their node may have failed. */
 const MAX_SILENCE_MS = 500;

@@ -1,9 +1,9 @@
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { RowWriter } from '../../../replication/groups/rows.js';
-import { RETRIES } from '../../../storage/lsm/row-key.js';
-import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, payloadOf, type State } from '../../commands/state.js';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { RowWriter } from '../../../replication/groups/rows.ts';
+import { RETRIES } from '../../../storage/lsm/row-key.ts';
+import { systemKey, type Key } from '../../commands/key.ts';
+import { NOT_HERE, payloadOf, type State } from '../../commands/state.ts';
 
 const HOUR = 3_600_000 * REVISIONS_PER_MS;
 const RETENTION_HOURS = 24;

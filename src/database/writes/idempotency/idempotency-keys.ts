@@ -1,22 +1,22 @@
-import { copyInto, equalRanges } from '../../../base/bytes.js';
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { PartitionLayout } from '../../../base/placement.js';
-import { crc32c } from '../../../encoding/codec/crc32c.js';
-import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.js';
-import { recordPayloadStart } from '../../../storage/lsm/record.js';
-import { RETRIES } from '../../../storage/lsm/row-key.js';
-import { encodeCommandFrame } from '../../commands/command-codec.js';
-import { isPlainPut, plainPut } from '../../commands/put.js';
-import { hasOneKey, type Command, type KeyedCall, type Outcome } from '../../commands/command.js';
-import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../../commands/state.js';
-import { tooLarge } from '../../commands/write-limits.js';
-import { DailyCounts, DAY } from './daily-counts.js';
-import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
-import { RECORD_COUNTS, RESERVATION_COUNTS, RESERVATION_PREFIX, reservationPartitionOf } from './row-placement.js';
-import type { Evaluation } from '../step.js';
+import { copyInto, equalRanges } from '../../../base/bytes.ts';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { PartitionLayout } from '../../../base/placement.ts';
+import { crc32c } from '../../../encoding/codec/crc32c.ts';
+import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.ts';
+import { recordPayloadStart } from '../../../storage/lsm/record.ts';
+import { RETRIES } from '../../../storage/lsm/row-key.ts';
+import { encodeCommandFrame } from '../../commands/command-codec.ts';
+import { isPlainPut, plainPut } from '../../commands/put.ts';
+import { hasOneKey, type Command, type KeyedCall, type Outcome } from '../../commands/command.ts';
+import { systemKey, type Key } from '../../commands/key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../../commands/state.ts';
+import { tooLarge } from '../../commands/write-limits.ts';
+import { DailyCounts, DAY } from './daily-counts.ts';
+import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.ts';
+import { RECORD_COUNTS, RESERVATION_COUNTS, RESERVATION_PREFIX, reservationPartitionOf } from './row-placement.ts';
+import type { Evaluation } from '../step.ts';
 
 /**
  * The limit for one partition within 24 hours. It does not shrink at a split, because one key may get all writes, and a

@@ -1,15 +1,15 @@
-import { copyBytes, NO_BYTES } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { partitionOf } from '../../../base/placement.js';
-import { MAX_PARTITIONS } from '../../../base/split-json.js';
-import type { Revision } from '../../../base/times.js';
-import { decodeResponse, encodeResponseFrame, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { commandOutcomeOf } from '../../commands/command-codec.js';
-import { specOf } from '../../commands/command-table.js';
-import type { Batch, Command, Outcome } from '../../commands/command.js';
+import { copyBytes, NO_BYTES } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { partitionOf } from '../../../base/placement.ts';
+import { MAX_PARTITIONS } from '../../../base/split-json.ts';
+import type { Revision } from '../../../base/times.ts';
+import { decodeResponse, encodeResponseFrame, errorToWire, wire } from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { commandOutcomeOf } from '../../commands/command-codec.ts';
+import { specOf } from '../../commands/command-table.ts';
+import type { Batch, Command, Outcome } from '../../commands/command.ts';
 
 const MAX_VIOLATIONS = 10;
 

@@ -1,7 +1,7 @@
-import { CairnError } from '../../../base/errors.js';
-import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { NOTHING, type Codec, type Rpc } from '../../../replication/peers/rpc.js';
-import { FINGERPRINT_BYTES, MAX_RECORD_KEY_BYTES } from './idempotency-keys.js';
+import { CairnError } from '../../../base/errors.ts';
+import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { NOTHING, type Codec, type Rpc } from '../../../replication/peers/rpc.ts';
+import { FINGERPRINT_BYTES, MAX_RECORD_KEY_BYTES } from './idempotency-keys.ts';
 
 export interface Reservation {
   readonly recordKey: Uint8Array;

@@ -1,10 +1,10 @@
-import { copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.js';
-import type { RetryFields } from '../../../encoding/codec/peer-protocol.js';
-import type { Retry } from '../../commands/command.js';
-import { BY_KEY_BYTES, systemKey } from '../../commands/key.js';
-import { FINGERPRINT_BYTES, MAX_RECORD_KEY_BYTES } from './idempotency-keys.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.ts';
+import type { RetryFields } from '../../../encoding/codec/peer-protocol.ts';
+import type { Retry } from '../../commands/command.ts';
+import { BY_KEY_BYTES, systemKey } from '../../commands/key.ts';
+import { FINGERPRINT_BYTES, MAX_RECORD_KEY_BYTES } from './idempotency-keys.ts';
 
 // The name of a write that may be repeated, as the message Retry of proto/peer.proto.
 

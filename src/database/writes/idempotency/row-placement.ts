@@ -1,9 +1,9 @@
 // Which partition has which rows about retries. The workers that split a partition need this too.
 
-import { bugPlanted } from '../../../base/mutations.js';
-import { HASH_SPACE, partitionOf, type PartitionLayout } from '../../../base/placement.js';
-import { MAX_PARTITIONS } from '../../../base/split-json.js';
-import { systemKey, type Key } from '../../commands/key.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { HASH_SPACE, partitionOf, type PartitionLayout } from '../../../base/placement.ts';
+import { MAX_PARTITIONS } from '../../../base/split-json.ts';
+import { systemKey, type Key } from '../../commands/key.ts';
 
 /** The prefix of the keys of reservations. The key of the request's record follows. */
 export const RESERVATION_PREFIX: Uint8Array = Buffer.from('claim/');

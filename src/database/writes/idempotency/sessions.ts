@@ -1,17 +1,17 @@
-import { REVISIONS_PER_MS } from '../../../base/times.js';
-import { readUint53, writeUint53 } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
-import type { Group } from '../../../replication/groups/group.js';
-import { RETRIES } from '../../../storage/lsm/row-key.js';
-import { hasOneKey, type Command, type Outcome, type SessionCall } from '../../commands/command.js';
-import { systemKey, type Key } from '../../commands/key.js';
-import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.js';
-import { answerBytes, answerNotKept, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
-import { firstWriteKeyOf } from './row-placement.js';
-import type { Evaluation } from '../step.js';
+import { REVISIONS_PER_MS } from '../../../base/times.ts';
+import { readUint53, writeUint53 } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { errorToWire, wire } from '../../../encoding/codec/client-protocol.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import { RETRIES } from '../../../storage/lsm/row-key.ts';
+import { hasOneKey, type Command, type Outcome, type SessionCall } from '../../commands/command.ts';
+import { systemKey, type Key } from '../../commands/key.ts';
+import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.ts';
+import { answerBytes, answerNotKept, recordedAnswer, type RecordedAnswer } from './recorded-answer.ts';
+import { firstWriteKeyOf } from './row-placement.ts';
+import type { Evaluation } from '../step.ts';
 
 /**
  * A slot is forgotten this long after its last write. Clients end their calls within an hour. The extra day

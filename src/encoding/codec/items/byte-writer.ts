@@ -1,5 +1,5 @@
-import { assert } from '../../../base/assert.js';
-import { dataViewOf, WordCopier } from './word-copier.js';
+import { assert } from '../../../base/assert.ts';
+import { dataViewOf, WordCopier } from './word-copier.ts';
 
 const SHORT = 192;
 const LITERAL_BYTES = 12;

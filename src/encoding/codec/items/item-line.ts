@@ -3,9 +3,9 @@
 // readers of earlier releases reject unknown members. So such a value is *escaped* with tabs and spaces, which every
 // parser skips (streams/backup/FORMAT.md). encoding/import/escaped-json.ts reverses that.
 
-import type { ItemView } from '../versions.js';
-import type { ByteWriter } from './byte-writer.js';
-import { writeListItem } from './list-item.js';
+import type { ItemView } from '../versions.ts';
+import type { ByteWriter } from './byte-writer.ts';
+import { writeListItem } from './list-item.ts';
 
 const [TAB, LINE_FEED, CARRIAGE_RETURN, SPACE] = [0x09, 0x0a, 0x0d, 0x20];
 const END_MARK = '\t \t  \t';

@@ -1,9 +1,9 @@
 import { isUtf8 } from 'node:buffer';
-import { copyBytes } from '../../../base/bytes.js';
-import { Literal, type ByteWriter } from './byte-writer.js';
-import type { ItemView, PastVersion, VersionView } from '../versions.js';
-import { isoTime } from '../../../base/times.js';
-import { viewOf } from '../versions.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { Literal, type ByteWriter } from './byte-writer.ts';
+import type { ItemView, PastVersion, VersionView } from '../versions.ts';
+import { isoTime } from '../../../base/times.ts';
+import { viewOf } from '../versions.ts';
 
 const KEY = new Literal('{"key":"');
 const VALUE = new Literal('"value":');

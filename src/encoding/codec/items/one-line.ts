@@ -1,5 +1,5 @@
-import { CARRIAGE_RETURN, LINE_FEED, SPACE } from '../json-scan.js';
-import type { ByteWriter } from './byte-writer.js';
+import { CARRIAGE_RETURN, LINE_FEED, SPACE } from '../json-scan.ts';
+import type { ByteWriter } from './byte-writer.ts';
 
 /**
  * Puts the JSON written since `start` on one line. Values are stored verbatim, so they can contain line breaks between

@@ -1,7 +1,7 @@
-import { nameKey } from '../../../base/chosen-names.js';
-import { canonicalText, fingerprintOf } from '../equal.js';
-import { JsonText } from '../json-text.js';
-import { spend } from '../work-budget.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { canonicalText, fingerprintOf } from '../equal.ts';
+import { JsonText } from '../json-text.ts';
+import { spend } from '../work-budget.ts';
 
 /** The objects and arrays among the operands of an equality. It compares them as `$addToSet` does. */
 export class ContainerSet {

@@ -1,9 +1,9 @@
 // A parsed filter. It is plain data, so it can go to a worker, and the planner can inspect it.
 
-import { featureMissing, type Features } from '../../../base/versions.js';
-import { respelledInUtc } from './foreign-time.js';
-import type { Path } from './path.js';
-import { OrderedText } from './time.js';
+import { featureMissing, type Features } from '../../../base/versions.ts';
+import { respelledInUtc } from './foreign-time.ts';
+import type { Path } from './path.ts';
+import { OrderedText } from './time.ts';
 
 /** A number is kept as its JSON text, with all its digits. So is a *container*, which only an equality may have. */
 export type Operand = null | boolean | string | { readonly number: string } | Container;

@@ -6,9 +6,9 @@
 // come after all of them. So a bound with a weekday, or with an offset other than zero, must be in RFC 3339. This applies
 // to filters, comparisons, `$min` and `$max`.
 
-import { shortened } from '../pointer.js';
-import { compareStrings } from './strings.js';
-import { compareToTime, OrderedText } from './time.js';
+import { shortened } from '../pointer.ts';
+import { compareStrings } from './strings.ts';
+import { compareToTime, OrderedText } from './time.ts';
 
 /** Also matches the spellings of PostgreSQL and Java, such as `2027-01-01 09:00:00+09` and `09:00+0900[Asia/Tokyo]`. */
 const ZONED_TIME =

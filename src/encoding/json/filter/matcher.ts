@@ -1,6 +1,6 @@
-import { CairnError } from '../../../base/errors.js';
-import { arrayIndex, shortened } from '../pointer.js';
-import { ContainerSet } from './container-set.js';
+import { CairnError } from '../../../base/errors.ts';
+import { arrayIndex, shortened } from '../pointer.ts';
+import { ContainerSet } from './container-set.ts';
 import {
   conjuncts,
   isContainer,
@@ -10,18 +10,18 @@ import {
   type Condition,
   type FilterNode,
   type Operand,
-} from './filter.js';
-import { timeOrderOf } from './foreign-time.js';
-import { NumberParts } from '../../codec/number-parts.js';
-import { PathReader } from './path-reader.js';
-import type { PathValues } from './path-values.js';
-import { parsePath } from './path.js';
-import { compileRegex } from './regex.js';
-import { cachedViewOf } from './skip.js';
-import { StringSearch } from './string-search.js';
-import { compareStrings } from './strings.js';
-import { compareAsText, kindAt, Rank, rankAt } from './values.js';
-import { spend } from '../work-budget.js';
+} from './filter.ts';
+import { timeOrderOf } from './foreign-time.ts';
+import { NumberParts } from '../../codec/number-parts.ts';
+import { PathReader } from './path-reader.ts';
+import type { PathValues } from './path-values.ts';
+import { parsePath } from './path.ts';
+import { compileRegex } from './regex.ts';
+import { cachedViewOf } from './skip.ts';
+import { StringSearch } from './string-search.ts';
+import { compareStrings } from './strings.ts';
+import { compareAsText, kindAt, Rank, rankAt } from './values.ts';
+import { spend } from '../work-budget.ts';
 
 /** The limit for all patterns of a filter in one value. A value above 1 MiB gets this limit for each MiB. */
 export const MAX_REGEX_STEPS = 1_500_000;

@@ -2,13 +2,13 @@
 // key, so keys can be concatenated, and inverting a key's bytes reverses its order. Index rows store these keys, so
 // their format (README.md) must never change.
 
-import { copyBytes } from '../../../base/bytes.js';
-import { operandText, type Operand } from './filter.js';
-import { NumberParts } from '../../codec/number-parts.js';
-import type { PathValues } from './path-values.js';
-import { unescapeInto } from './strings.js';
-import { mayBeTime, OrderedText, PLAIN_SPELLING } from './time.js';
-import { compareValues, Rank, rankAt } from './values.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { operandText, type Operand } from './filter.ts';
+import { NumberParts } from '../../codec/number-parts.ts';
+import type { PathValues } from './path-values.ts';
+import { unescapeInto } from './strings.ts';
+import { mayBeTime, OrderedText, PLAIN_SPELLING } from './time.ts';
+import { compareValues, Rank, rankAt } from './values.ts';
 
 /** How many bytes of a string, or digits of a number, a key holds. */
 export const MAX_ORDERED_LENGTH = 256;

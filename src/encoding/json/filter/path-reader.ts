@@ -7,13 +7,13 @@
 // of that name in the array's objects. An element that has such a member is not selected itself. So no value is reached
 // in two ways, which would take exponential time for a path such as `0.0.0`.
 
-import { equalRanges } from '../../../base/bytes.js';
-import { arrayIndex } from '../pointer.js';
-import { PathValues } from './path-values.js';
-import type { Path } from './path.js';
-import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.js';
-import { bytesOfString, unescapeInto } from './strings.js';
-import { spend } from '../work-budget.js';
+import { equalRanges } from '../../../base/bytes.ts';
+import { arrayIndex } from '../pointer.ts';
+import { PathValues } from './path-values.ts';
+import type { Path } from './path.ts';
+import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.ts';
+import { bytesOfString, unescapeInto } from './strings.ts';
+import { spend } from '../work-budget.ts';
 
 const QUOTE = 0x22;
 const COLON = 0x3a;

@@ -1,4 +1,4 @@
-import { NO_BYTES } from '../../../base/bytes.js';
+import { NO_BYTES } from '../../../base/bytes.ts';
 
 const NOWHERE = -1;
 /** A span is stored as (start, end), and an array as (start, number of its first element, size, end). */

@@ -1,9 +1,9 @@
-import { errorOrThrow } from '../../../base/errors.js';
-import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
-import { arrayIndex, parsePointer, pointerTo, shortened } from '../pointer.js';
-import { spellingRemedyOf } from '../../text/path-spelling.js';
-import { invalidQuery } from './refusal.js';
-import { spend } from '../work-budget.js';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { MAX_JSON_DEPTH } from '../../codec/json-scan.ts';
+import { arrayIndex, parsePointer, pointerTo, shortened } from '../pointer.ts';
+import { spellingRemedyOf } from '../../text/path-spelling.ts';
+import { invalidQuery } from './refusal.ts';
+import { spend } from '../work-budget.ts';
 
 /** A number is a position in an array. A string names a member, and its digits are also a position where it meets an array. */
 export type PathStep = string | number;

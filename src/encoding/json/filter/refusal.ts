@@ -1,5 +1,5 @@
-import { CairnError } from '../../../base/errors.js';
-import { shortened } from '../pointer.js';
+import { CairnError } from '../../../base/errors.ts';
+import { shortened } from '../pointer.ts';
 
 /** `where` is a JSON pointer into the request. The message names the cause and the remedy. */
 export function invalidQuery(where: string, message: string): CairnError {

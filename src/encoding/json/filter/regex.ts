@@ -1,12 +1,12 @@
-import { equalRanges } from '../../../base/bytes.js';
-import { nameKey } from '../../../base/chosen-names.js';
-import { errorOrThrow } from '../../../base/errors.js';
-import type { Search } from '../schema/metered-dfa.js';
-import { chargedPattern, Pattern } from '../schema/pattern.js';
-import { invalidQuery, queryTooLarge } from './refusal.js';
-import { hasEscapes, unescapeInto } from './strings.js';
-import { stringAt } from './values.js';
-import { spend } from '../work-budget.js';
+import { equalRanges } from '../../../base/bytes.ts';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { errorOrThrow } from '../../../base/errors.ts';
+import type { Search } from '../schema/metered-dfa.ts';
+import { chargedPattern, Pattern } from '../schema/pattern.ts';
+import { invalidQuery, queryTooLarge } from './refusal.ts';
+import { hasEscapes, unescapeInto } from './strings.ts';
+import { stringAt } from './values.ts';
+import { spend } from '../work-budget.ts';
 
 /** The limit for all patterns of a filter. It takes some 15 ms to compile 1,000 instructions. */
 export const MAX_REGEX_INSTRUCTIONS = 2000;

@@ -2,7 +2,7 @@
 // returns the one after it. Most bytes are in strings, and these are read four at a time. Long strings and long
 // arrays of numbers are left to the native search of `Buffer`, which is ten times as fast but costs a call.
 
-import { spend } from '../work-budget.js';
+import { spend } from '../work-budget.ts';
 
 const SPACE = 0x20;
 const QUOTE = 0x22;

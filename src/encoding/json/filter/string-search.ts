@@ -1,4 +1,4 @@
-import { equalRanges } from '../../../base/bytes.js';
+import { equalRanges } from '../../../base/bytes.ts';
 
 const BACKSLASH = 0x5c;
 const ONES = 0x01010101;

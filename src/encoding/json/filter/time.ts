@@ -5,8 +5,8 @@
 // `toISOString` writes it, and then any further decimals. Every other string is its own ordered text. Index rows store
 // ordered texts, so this format must never change.
 
-import { compareRanges } from '../../../base/bytes.js';
-import { compareStrings, hasEscapes, unescapeInto } from './strings.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import { compareStrings, hasEscapes, unescapeInto } from './strings.ts';
 
 /** The date and the time of day, without a fraction. */
 export const SECONDS_BYTES: number = '2027-01-09T10:00:00'.length;

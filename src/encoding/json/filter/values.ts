@@ -1,9 +1,9 @@
 // One value of a valid JSON text, given by its span without white space around it.
 
-import { parseJsonString } from '../../../base/chosen-names.js';
-import { NumberParts } from '../../codec/number-parts.js';
-import { compareStrings, hasEscapes } from './strings.js';
-import { compareOrdered, mayBeTime } from './time.js';
+import { parseJsonString } from '../../../base/chosen-names.ts';
+import { NumberParts } from '../../codec/number-parts.ts';
+import { compareStrings, hasEscapes } from './strings.ts';
+import { compareOrdered, mayBeTime } from './time.ts';
 
 export type Kind = 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object';
 

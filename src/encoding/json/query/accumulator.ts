@@ -2,19 +2,19 @@
 // on the plan and on failures, but the answer must not. So all that a group keeps is exact and merges in any order:
 // counts, decimal sums, extremes and counts of buckets. Numbers and strings get a canonical spelling, and averages are
 // divided only at the end.
-import { copyBytes } from '../../../base/bytes.js';
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { ByteWriter } from '../../codec/items/byte-writer.js';
-import { VarintReader } from '../../codec/varint.js';
-import { PathReader } from '../filter/path-reader.js';
-import { textAt } from '../filter/values.js';
-import { byJson, isKey, KeyPart } from './group-key.js';
-import { orderGroups } from './group-order.js';
-import { GroupTable, type Group } from './group-table.js';
-import { type Measure, writeSized, writeUnsigned } from './partial.js';
-import type { AggregateRequest, GroupOrder } from './request.js';
-import { Results } from './results.js';
-import { SharedArrays } from './shared-arrays.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { ByteWriter } from '../../codec/items/byte-writer.ts';
+import { VarintReader } from '../../codec/varint.ts';
+import { PathReader } from '../filter/path-reader.ts';
+import { textAt } from '../filter/values.ts';
+import { byJson, isKey, KeyPart } from './group-key.ts';
+import { orderGroups } from './group-order.ts';
+import { GroupTable, type Group } from './group-table.ts';
+import { type Measure, writeSized, writeUnsigned } from './partial.ts';
+import type { AggregateRequest, GroupOrder } from './request.ts';
+import { Results } from './results.ts';
+import { SharedArrays } from './shared-arrays.ts';
 
 export const MAX_GROUPS = 10_000;
 /** With a `limit`, the response stays small. MAX_GROUPS_BYTES still bounds the memory. */

@@ -1,10 +1,10 @@
-import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import type { VarintReader } from '../../codec/varint.js';
-import { decimal } from '../decimal.js';
-import { compareAsText, compareValues, stringAt, textAt } from '../filter/values.js';
-import { numberText } from './number-text.js';
-import { type Measure, MEASURE_BYTES, writeSized, writeUnsigned } from './partial.js';
-import { beginsNumber } from './short-number.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.ts';
+import type { VarintReader } from '../../codec/varint.ts';
+import { decimal } from '../decimal.ts';
+import { compareAsText, compareValues, stringAt, textAt } from '../filter/values.ts';
+import { numberText } from './number-text.ts';
+import { type Measure, MEASURE_BYTES, writeSized, writeUnsigned } from './partial.ts';
+import { beginsNumber } from './short-number.ts';
 
 const QUOTE = 0x22;
 /** Room for a printed double or a timestamp. */

@@ -1,6 +1,6 @@
 // Exact decimal arithmetic on BigInt, for the numbers that `ShortNumber` can't hold, and for results.
-import { type Decimal, decimal } from '../decimal.js';
-import { numberText } from './number-text.js';
+import { type Decimal, decimal } from '../decimal.ts';
+import { numberText } from './number-text.ts';
 
 /**
  * The most digits on either side of the point. The exact sum of 1 and 1e-999999 would have a million.

@@ -1,15 +1,15 @@
 // The key of a group is the JSON text of its `by` values, with a line feed after each. Every value is in canonical
 // form, so two keys have the same bytes exactly when their values are equal.
-import { compareBytes } from '../../../base/bytes.js';
-import { BACKSLASH, LINE_FEED, POINT, QUOTE, ZERO } from '../../codec/json-scan.js';
-import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import { decimal } from '../decimal.js';
-import type { PathValues } from '../filter/path-values.js';
-import { compareValues, stringAt, textAt } from '../filter/values.js';
-import { type FixedPoint, fixedPoint, fixedText, MAX_PLACES, floorToStep } from './fixed-point.js';
-import { numberText, numberTooLarge } from './number-text.js';
-import type { GroupBy } from './request.js';
-import { beginsNumber, PART_PLACES, POWERS_OF_TEN, ShortNumber } from './short-number.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { BACKSLASH, LINE_FEED, POINT, QUOTE, ZERO } from '../../codec/json-scan.ts';
+import type { ByteWriter } from '../../codec/items/byte-writer.ts';
+import { decimal } from '../decimal.ts';
+import type { PathValues } from '../filter/path-values.ts';
+import { compareValues, stringAt, textAt } from '../filter/values.ts';
+import { type FixedPoint, fixedPoint, fixedText, MAX_PLACES, floorToStep } from './fixed-point.ts';
+import { numberText, numberTooLarge } from './number-text.ts';
+import type { GroupBy } from './request.ts';
+import { beginsNumber, PART_PLACES, POWERS_OF_TEN, ShortNumber } from './short-number.ts';
 
 const LETTER_F = 0x66;
 const LETTER_T = 0x74;

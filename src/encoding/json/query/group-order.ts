@@ -1,10 +1,10 @@
 // A group that is second on every node can be first overall. So `sort` and `limit` never apply to partial results: only
 // the node that received the aggregate orders the groups, after it has merged them all.
 
-import { byText, compareGroupKeys } from './group-key.js';
-import type { Group } from './group-table.js';
-import type { GroupOrder, GroupSort } from './request.js';
-import type { Results } from './results.js';
+import { byText, compareGroupKeys } from './group-key.ts';
+import type { Group } from './group-table.ts';
+import type { GroupOrder, GroupSort } from './request.ts';
+import type { Results } from './results.ts';
 
 /** Keys of this size in all are compared in about 0.1 ms. */
 const COMPARED_AT_ONCE_BYTES = 8 << 10;

@@ -1,7 +1,7 @@
-import { equalRanges } from '../../../base/bytes.js';
-import { nameKey } from '../../../base/chosen-names.js';
-import { textAt } from '../filter/values.js';
-import type { Measure } from './partial.js';
+import { equalRanges } from '../../../base/bytes.ts';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { textAt } from '../filter/values.ts';
+import type { Measure } from './partial.ts';
 
 export interface Group {
   readonly key: Uint8Array;

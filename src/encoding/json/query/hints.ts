@@ -1,5 +1,5 @@
 // Hints for error messages: what to write instead of fields from MongoDB, SQL and Cairn's other requests.
-import type { Hints } from './request-object.js';
+import type { Hints } from './request-object.ts';
 
 function hints(...rows: (readonly [names: string, remedy: string])[]): Hints {
   return new Map(rows.flatMap(([names, remedy]) => names.split(' ').map((name) => [name, remedy] as const)));

@@ -1,6 +1,6 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Decimal } from '../decimal.js';
-import { shortened } from '../pointer.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Decimal } from '../decimal.ts';
+import { shortened } from '../pointer.ts';
 
 /** A number that needs more zeros than this, before or after its digits, gets an exponent. */
 const MAX_PADDING = 20;

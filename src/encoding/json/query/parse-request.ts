@@ -1,13 +1,13 @@
 // The bodies of POST /query and POST /aggregate. Both functions throw `invalid_json`,
 // `invalid_query` with the extra `path`, or `too_large`.
-import { compareNumbers, decimal } from '../decimal.js';
-import { MATCH_ALL } from '../filter/filter.js';
-import { parseFilter } from '../filter/parse-filter.js';
-import type { Path } from '../filter/path.js';
-import { shortened } from '../pointer.js';
-import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
-import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
-import { readRequest, type Member, type RequestObject } from './request-object.js';
+import { compareNumbers, decimal } from '../decimal.ts';
+import { MATCH_ALL } from '../filter/filter.ts';
+import { parseFilter } from '../filter/parse-filter.ts';
+import type { Path } from '../filter/path.ts';
+import { shortened } from '../pointer.ts';
+import { fitsFixedPoint, MAX_PLACES } from './fixed-point.ts';
+import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.ts';
+import { readRequest, type Member, type RequestObject } from './request-object.ts';
 import {
   DEFAULT_LIMIT,
   DEFAULT_TIMEOUT_SECONDS,
@@ -24,7 +24,7 @@ import {
   type QueryRequest,
   type Selection,
   type SortPath,
-} from './request.js';
+} from './request.ts';
 
 const SELECTION_MEMBERS = ['prefix', 'filter', 'at', 'index', 'explain', 'timeout'];
 const QUERY_MEMBERS = [...SELECTION_MEMBERS, 'sort', 'limit', 'fields', 'keysOnly', 'cursor', 'after'];

@@ -1,6 +1,6 @@
 // The fields of a partial result. README.md has the format.
-import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import { MAX_VARINT_BYTES, type VarintReader, writeVarint } from '../../codec/varint.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.ts';
+import { MAX_VARINT_BYTES, type VarintReader, writeVarint } from '../../codec/varint.ts';
 
 /** The running state of one `compute` result in one group. The state is independent of the order of the values. */
 export interface Measure {

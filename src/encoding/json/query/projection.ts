@@ -4,13 +4,13 @@
 //
 // Each path must select the same in the result as in the stored value, so a selected element keeps its position.
 
-import { CLOSE_BRACKET, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../codec/json-scan.js';
-import { copyBytes, equalRanges } from '../../../base/bytes.js';
-import { ByteWriter } from '../../codec/items/byte-writer.js';
-import type { ItemView, StoredVersion } from '../../codec/versions.js';
-import { positionOfStep, type Path, type PathStep } from '../filter/path.js';
-import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.js';
-import { bytesOfString, unescapeInto } from '../filter/strings.js';
+import { CLOSE_BRACKET, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../codec/json-scan.ts';
+import { copyBytes, equalRanges } from '../../../base/bytes.ts';
+import { ByteWriter } from '../../codec/items/byte-writer.ts';
+import type { ItemView, StoredVersion } from '../../codec/versions.ts';
+import { positionOfStep, type Path, type PathStep } from '../filter/path.ts';
+import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.ts';
+import { bytesOfString, unescapeInto } from '../filter/strings.ts';
 
 const FIRST_OUTPUT_BYTES = 256;
 /** `unescapeInto` may write this many bytes beyond its limit. */

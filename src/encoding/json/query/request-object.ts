@@ -1,13 +1,13 @@
 // Reads the JSON of a request. Each value knows its JSON pointer, so that each error can point to it.
-import { nameKey } from '../../../base/chosen-names.js';
-import { CairnError } from '../../../base/errors.js';
-import { validateJson } from '../../codec/json-scan.js';
-import { safeIntegerOf } from '../decimal.js';
-import { MAX_QUERY_BYTES } from '../filter/parse-filter.js';
-import { parsePath, type Path } from '../filter/path.js';
-import { invalidQuery } from '../filter/refusal.js';
-import { JsonText } from '../json-text.js';
-import { pointerTo, shortened } from '../pointer.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { validateJson } from '../../codec/json-scan.ts';
+import { safeIntegerOf } from '../decimal.ts';
+import { MAX_QUERY_BYTES } from '../filter/parse-filter.ts';
+import { parsePath, type Path } from '../filter/path.ts';
+import { invalidQuery } from '../filter/refusal.ts';
+import { JsonText } from '../json-text.ts';
+import { pointerTo, shortened } from '../pointer.ts';
 
 /** As long as the longest key. */
 export const MAX_PREFIX_BYTES = 4096;

@@ -1,7 +1,7 @@
 // Checked requests as plain data. They can be sent to a worker as they are, and to another node as JSON.
 // Defaults are filled in, except for the optional members.
-import type { FilterNode } from '../filter/filter.js';
-import type { Path } from '../filter/path.js';
+import type { FilterNode } from '../filter/filter.ts';
+import type { Path } from '../filter/path.ts';
 
 export const DEFAULT_LIMIT = 100;
 export const MAX_LIMIT = 10_000;

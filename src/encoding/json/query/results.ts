@@ -1,10 +1,10 @@
-import type { PathReader } from '../filter/path-reader.js';
-import type { PathValues } from '../filter/path-values.js';
-import { Extreme } from './extreme.js';
-import type { Measure } from './partial.js';
-import type { Compute } from './request.js';
-import { Sketch } from './sketch.js';
-import { Sum } from './sum.js';
+import type { PathReader } from '../filter/path-reader.ts';
+import type { PathValues } from '../filter/path-values.ts';
+import { Extreme } from './extreme.ts';
+import type { Measure } from './partial.ts';
+import type { Compute } from './request.ts';
+import { Sketch } from './sketch.ts';
+import { Sum } from './sum.ts';
 
 /** The results of `compute`: which measures a group needs for them, and how they are written. */
 export class Results {

@@ -3,12 +3,12 @@
 // and would pair each `items.sku` with every `items.color`. Only a value shows whether `items` is an array, so such an
 // aggregate fails at the first value for which its result would be wrong.
 
-import type { PathReader } from '../filter/path-reader.js';
-import type { PathValues } from '../filter/path-values.js';
-import { positionOfStep, type Path } from '../filter/path.js';
-import { invalidQuery } from '../filter/refusal.js';
-import { shortened } from '../pointer.js';
-import type { AggregateRequest } from './request.js';
+import type { PathReader } from '../filter/path-reader.ts';
+import type { PathValues } from '../filter/path-values.ts';
+import { positionOfStep, type Path } from '../filter/path.ts';
+import { invalidQuery } from '../filter/refusal.ts';
+import { shortened } from '../pointer.ts';
+import type { AggregateRequest } from './request.ts';
 
 interface SharedParent {
   /** The positions in `groupBy` that must each have several values for the result to be wrong. */

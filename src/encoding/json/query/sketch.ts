@@ -4,14 +4,14 @@
 // computed, so all spellings of a number agree, and 1e-999999 is handled as accurately as 1. Each bucket also keeps its
 // least and greatest number. So the quantile of few distinct numbers is one of them, and never a number outside of
 // their range.
-import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import type { VarintReader } from '../../codec/varint.js';
-import { decimal } from '../decimal.js';
-import { NumberParts } from '../../codec/number-parts.js';
-import { textAt } from '../filter/values.js';
-import { exponentTooLarge, MAX_EXPONENT, numberText } from './number-text.js';
-import { type Measure, MEASURE_BYTES, readSigned, writeSigned, writeUnsigned } from './partial.js';
-import { beginsNumber } from './short-number.js';
+import type { ByteWriter } from '../../codec/items/byte-writer.ts';
+import type { VarintReader } from '../../codec/varint.ts';
+import { decimal } from '../decimal.ts';
+import { NumberParts } from '../../codec/number-parts.ts';
+import { textAt } from '../filter/values.ts';
+import { exponentTooLarge, MAX_EXPONENT, numberText } from './number-text.ts';
+import { type Measure, MEASURE_BYTES, readSigned, writeSigned, writeUnsigned } from './partial.ts';
+import { beginsNumber } from './short-number.ts';
 
 /** A number is represented by its *lead*: its first 15 digits, which a double holds exactly. */
 const LEAD_DIGITS = 15;

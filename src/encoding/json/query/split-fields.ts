@@ -1,4 +1,4 @@
-import { invalidQuery } from '../filter/refusal.js';
+import { invalidQuery } from '../filter/refusal.ts';
 
 /** Matches an object or a list, such as `{total: 1}` or `["total"]`. */
 const JSON_INSTEAD_OF_PATHS = /^\s*(?:\{|\[\s*["'])/;

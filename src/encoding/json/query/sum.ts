@@ -1,8 +1,8 @@
-import { CorruptionError } from '../../../base/errors.js';
-import type { ByteWriter } from '../../codec/items/byte-writer.js';
-import type { VarintReader } from '../../codec/varint.js';
-import { decimal } from '../decimal.js';
-import { textAt } from '../filter/values.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { ByteWriter } from '../../codec/items/byte-writer.ts';
+import type { VarintReader } from '../../codec/varint.ts';
+import { decimal } from '../decimal.ts';
+import { textAt } from '../filter/values.ts';
 import {
   averageText,
   FIXED_ZERO,
@@ -12,10 +12,10 @@ import {
   fixedText,
   MAX_PLACES,
   plus,
-} from './fixed-point.js';
-import { numberTooLarge } from './number-text.js';
-import { type Measure, MEASURE_BYTES, readSigned, writeSigned, writeUnsigned } from './partial.js';
-import { beginsNumber, PART_PLACES, ShortNumber } from './short-number.js';
+} from './fixed-point.ts';
+import { numberTooLarge } from './number-text.ts';
+import { type Measure, MEASURE_BYTES, readSigned, writeSigned, writeUnsigned } from './partial.ts';
+import { beginsNumber, PART_PLACES, ShortNumber } from './short-number.ts';
 
 /** A part stays below this, so that adding another part or a short number is exact. */
 const MAX_PART = 2 ** 51;

@@ -1,7 +1,7 @@
-import { nameKey } from '../../../base/chosen-names.js';
-import { canonicalText } from '../equal.js';
-import type { Check, CheckRun } from './check-run.js';
-import type { SchemaObject } from './schema-object.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { canonicalText } from '../equal.ts';
+import type { Check, CheckRun } from './check-run.ts';
+import type { SchemaObject } from './schema-object.ts';
 
 /** Comparing items takes longer than other checks. */
 const STEPS_PER_UNIQUE_BYTE = 4;

@@ -1,6 +1,6 @@
-import type { Violation } from '../../../base/errors.js';
-import type { JsonText } from '../json-text.js';
-import { pointerTo, shortened } from '../pointer.js';
+import type { Violation } from '../../../base/errors.ts';
+import type { JsonText } from '../json-text.ts';
+import { pointerTo, shortened } from '../pointer.ts';
 
 /**
  * Checks one keyword, or some that belong together. `mark` is the length of `CheckRun.evaluated`

@@ -1,6 +1,6 @@
-import type { Check } from './check-run.js';
-import { everyMember } from './object-checks.js';
-import type { SchemaObject } from './schema-object.js';
+import type { Check } from './check-run.ts';
+import { everyMember } from './object-checks.ts';
+import type { SchemaObject } from './schema-object.ts';
 
 /** The keywords that apply other schemas to the same value. */
 export function combiningChecks(schema: SchemaObject): Check[] {

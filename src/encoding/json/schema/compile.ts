@@ -2,20 +2,20 @@
 // node hang. A schema is compiled into closures, not into code. Cycles of references are refused
 // here, and each check counts its steps (check-run.ts).
 
-import { nameKey } from '../../../base/chosen-names.js';
-import { CairnError, type Violation } from '../../../base/errors.js';
-import { findValue } from '../find.js';
-import { JsonText } from '../json-text.js';
-import { parsePointer, pointerTo, shortened } from '../pointer.js';
-import { arrayChecks } from './array-checks.js';
-import type { Check, Resource, Subschema } from './check-run.js';
-import { combiningChecks, unevaluatedChecks } from './combining-checks.js';
-import { DIALECT, META_SCHEMAS } from './meta-schema.js';
-import { objectChecks } from './object-checks.js';
-import { Patterns } from './pattern.js';
-import { innerSchemas, keywordsOf, SchemaObject, unknownKeywordsOf } from './schema-object.js';
-import { Schema } from './schema.js';
-import { valueChecks } from './value-checks.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { CairnError, type Violation } from '../../../base/errors.ts';
+import { findValue } from '../find.ts';
+import { JsonText } from '../json-text.ts';
+import { parsePointer, pointerTo, shortened } from '../pointer.ts';
+import { arrayChecks } from './array-checks.ts';
+import type { Check, Resource, Subschema } from './check-run.ts';
+import { combiningChecks, unevaluatedChecks } from './combining-checks.ts';
+import { DIALECT, META_SCHEMAS } from './meta-schema.ts';
+import { objectChecks } from './object-checks.ts';
+import { Patterns } from './pattern.ts';
+import { innerSchemas, keywordsOf, SchemaObject, unknownKeywordsOf } from './schema-object.ts';
+import { Schema } from './schema.ts';
+import { valueChecks } from './value-checks.ts';
 
 /** The time to compile a schema grows with its length. */
 export const MAX_SCHEMA_BYTES = 64 << 10;

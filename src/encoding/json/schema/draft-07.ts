@@ -2,14 +2,14 @@
 // with the `$schema` of 2020-12, so nodes, mirrors and restores of earlier releases can enforce it too. A keyword whose
 // meaning differs is rejected, because Cairn would otherwise check something else than the author has written.
 
-import { CairnError, type Violation } from '../../../base/errors.js';
-import { findValue } from '../find.js';
-import { JsonText } from '../json-text.js';
-import { parsePointer, pointerTo, shortened } from '../pointer.js';
-import { MAX_VIOLATIONS } from './check-run.js';
-import { invalidSchema, MAX_SCHEMA_BYTES } from './compile.js';
-import { DIALECT, VALIDATING_KEYWORDS } from './meta-schema.js';
-import { innerSchemas, keywordsOf, objectEntries, type Inner } from './schema-object.js';
+import { CairnError, type Violation } from '../../../base/errors.ts';
+import { findValue } from '../find.ts';
+import { JsonText } from '../json-text.ts';
+import { parsePointer, pointerTo, shortened } from '../pointer.ts';
+import { MAX_VIOLATIONS } from './check-run.ts';
+import { invalidSchema, MAX_SCHEMA_BYTES } from './compile.ts';
+import { DIALECT, VALIDATING_KEYWORDS } from './meta-schema.ts';
+import { innerSchemas, keywordsOf, objectEntries, type Inner } from './schema-object.ts';
 
 const DRAFT_07 = /^https?:\/\/json-schema\.org\/draft-07\/schema#?$/;
 const LATER_KEYWORD = /^(?:prefixItems|m(?:in|ax)Contains|dependent.*|unevaluated.*|\$dynamicRef)$/;

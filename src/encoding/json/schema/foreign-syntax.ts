@@ -2,9 +2,9 @@
 // characters: \Av2\z matches "Av2z". New patterns with such syntax are refused. Stored patterns keep their meaning, so
 // this check is no part of compiling. Needless escapes such as \_ or \: are common, and mean the same everywhere.
 
-import type { Violation } from '../../../base/errors.js';
-import { JsonText } from '../json-text.js';
-import { pointerTo, shortened } from '../pointer.js';
+import type { Violation } from '../../../base/errors.ts';
+import { JsonText } from '../json-text.ts';
+import { pointerTo, shortened } from '../pointer.ts';
 
 /** An escape, with the characters after it that change its meaning in some dialect. */
 const ESCAPE = String.raw`\\(?:[pP][A-Z]|[box]\{|x[\da-fA-F]{1,2}|u\{[\da-fA-F ]+\}|M-|0\d|[^])`;

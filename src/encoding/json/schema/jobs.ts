@@ -1,8 +1,8 @@
-import type { Violation } from '../../../base/errors.js';
-import { JsonText } from '../json-text.js';
-import { compileSchema } from './compile.js';
-import { convertDraft07 } from './draft-07.js';
-import type { Schema } from './schema.js';
+import type { Violation } from '../../../base/errors.ts';
+import { JsonText } from '../json-text.ts';
+import { compileSchema } from './compile.ts';
+import { convertDraft07 } from './draft-07.ts';
+import type { Schema } from './schema.ts';
 
 /** Values whose check takes too long for the main thread, and their schemas as JSON text. */
 export interface CheckValuesInput {

@@ -1,11 +1,11 @@
-import { nameKey } from '../../../base/chosen-names.js';
-import { JsonText } from '../json-text.js';
-import { MemberFinder } from '../member-finder.js';
-import { sizeCheck } from './array-checks.js';
-import type { Check, CheckRun, Subschema } from './check-run.js';
-import type { Pattern } from './pattern.js';
-import type { SchemaObject } from './schema-object.js';
-import { matchesPattern } from './value-checks.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { JsonText } from '../json-text.ts';
+import { MemberFinder } from '../member-finder.ts';
+import { sizeCheck } from './array-checks.ts';
+import type { Check, CheckRun, Subschema } from './check-run.ts';
+import type { Pattern } from './pattern.ts';
+import type { SchemaObject } from './schema-object.ts';
+import { matchesPattern } from './value-checks.ts';
 
 const REQUIRED = 'a required member';
 const UNKNOWN = 'no member with this name';

@@ -1,11 +1,11 @@
 import { createRequire } from 'node:module';
 import type { RE2JS } from 're2js';
-import { nameKey } from '../../../base/chosen-names.js';
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { shortened } from '../pointer.js';
-import { spend } from '../work-budget.js';
-import { searchByDfa, type Search } from './metered-dfa.js';
-import { translatePattern } from './translate-pattern.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { shortened } from '../pointer.ts';
+import { spend } from '../work-budget.ts';
+import { searchByDfa, type Search } from './metered-dfa.ts';
+import { translatePattern } from './translate-pattern.ts';
 
 /** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
 const MAX_INSTRUCTIONS = 5000;

@@ -1,8 +1,8 @@
-import { invalidRequest } from '../../../base/errors.js';
-import type { JsonText } from '../json-text.js';
-import type { Subschema } from './check-run.js';
-import { KNOWN_KEYWORDS, WITH_LIST, WITH_NAMED, WITH_SCHEMA } from './meta-schema.js';
-import type { Patterns } from './pattern.js';
+import { invalidRequest } from '../../../base/errors.ts';
+import type { JsonText } from '../json-text.ts';
+import type { Subschema } from './check-run.ts';
+import { KNOWN_KEYWORDS, WITH_LIST, WITH_NAMED, WITH_SCHEMA } from './meta-schema.ts';
+import type { Patterns } from './pattern.ts';
 
 const MAX_DIGITS = 100;
 

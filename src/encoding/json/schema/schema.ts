@@ -1,6 +1,6 @@
-import type { Violation } from '../../../base/errors.js';
-import type { JsonText } from '../json-text.js';
-import { CheckRun, TOO_MANY_STEPS, type Subschema } from './check-run.js';
+import type { Violation } from '../../../base/errors.ts';
+import type { JsonText } from '../json-text.ts';
+import { CheckRun, TOO_MANY_STEPS, type Subschema } from './check-run.ts';
 
 export interface Checked {
   /** Null: the check needs more steps than it may take. */

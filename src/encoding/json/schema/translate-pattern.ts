@@ -1,4 +1,4 @@
-import { invalidRequest } from '../../../base/errors.js';
+import { invalidRequest } from '../../../base/errors.ts';
 
 /** The white space of JavaScript's `\s`, and everything else, as parts of a class. */
 const SPACE =

@@ -1,12 +1,12 @@
-import { NINE, ZERO } from '../../codec/json-scan.js';
-import { compareNumbers, isMultiple, isWhole } from '../decimal.js';
-import { TextValue } from '../draft.js';
-import { equalValues } from '../equal.js';
-import type { JsonText } from '../json-text.js';
-import { shortened } from '../pointer.js';
-import type { Check, CheckRun } from './check-run.js';
-import type { Pattern } from './pattern.js';
-import type { SchemaObject } from './schema-object.js';
+import { NINE, ZERO } from '../../codec/json-scan.ts';
+import { compareNumbers, isMultiple, isWhole } from '../decimal.ts';
+import { TextValue } from '../draft.ts';
+import { equalValues } from '../equal.ts';
+import type { JsonText } from '../json-text.ts';
+import { shortened } from '../pointer.ts';
+import type { Check, CheckRun } from './check-run.ts';
+import type { Pattern } from './pattern.ts';
+import type { SchemaObject } from './schema-object.ts';
 
 /** Numbers with up to this many digits are exact as doubles. */
 const MAX_EXACT_DIGITS = 15;

@@ -1,17 +1,17 @@
 // What each update operator does to the one value at its path. update.ts walks to that value.
 
-import { nameKey } from '../../../base/chosen-names.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { MINUS, NINE, ZERO } from '../../codec/json-scan.js';
-import { Container, TextValue, type Draft } from '../draft.js';
-import { canonicalText, fingerprintOf } from '../equal.js';
-import { Matcher } from '../filter/matcher.js';
-import type { ElementFilter } from '../filter/parse-filter.js';
-import type { Path } from '../filter/path.js';
-import { compareValues, kindAt } from '../filter/values.js';
-import { JsonText } from '../json-text.js';
-import { pointerTo, shortened } from '../pointer.js';
-import { spend } from '../work-budget.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { MINUS, NINE, ZERO } from '../../codec/json-scan.ts';
+import { Container, TextValue, type Draft } from '../draft.ts';
+import { canonicalText, fingerprintOf } from '../equal.ts';
+import { Matcher } from '../filter/matcher.ts';
+import type { ElementFilter } from '../filter/parse-filter.ts';
+import type { Path } from '../filter/path.ts';
+import { compareValues, kindAt } from '../filter/values.ts';
+import { JsonText } from '../json-text.ts';
+import { pointerTo, shortened } from '../pointer.ts';
+import { spend } from '../work-budget.ts';
 
 /** One operator at one path. */
 export type Modifier = { readonly path: Path } & (

@@ -1,17 +1,17 @@
 // Checks an update, and turns it into a list of modifiers whose paths do not overlap.
 
-import { nameKey } from '../../../base/chosen-names.js';
-import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/errors.js';
-import { MAX_JSON_DEPTH } from '../../codec/json-scan.js';
-import { safeIntegerOf } from '../decimal.js';
-import { TextValue } from '../draft.js';
-import { foreignTimeOf } from '../filter/foreign-time.js';
-import { FilterParser } from '../filter/parse-filter.js';
-import { parsePath, type Path } from '../filter/path.js';
-import type { JsonText } from '../json-text.js';
-import { pointerTo, shortened } from '../pointer.js';
-import type { Modifier } from './operators.js';
-import { spend } from '../work-budget.js';
+import { nameKey } from '../../../base/chosen-names.ts';
+import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/errors.ts';
+import { MAX_JSON_DEPTH } from '../../codec/json-scan.ts';
+import { safeIntegerOf } from '../decimal.ts';
+import { TextValue } from '../draft.ts';
+import { foreignTimeOf } from '../filter/foreign-time.ts';
+import { FilterParser } from '../filter/parse-filter.ts';
+import { parsePath, type Path } from '../filter/path.ts';
+import type { JsonText } from '../json-text.ts';
+import { pointerTo, shortened } from '../pointer.ts';
+import type { Modifier } from './operators.ts';
+import { spend } from '../work-budget.ts';
 
 /** The limit for all operators of an update together. */
 export const MAX_UPDATE_PATHS = 1000;

@@ -2,16 +2,16 @@
 // edits a draft, so all other text stays as it is. The paths of an update never overlap, so each operator meets the
 // stored value at its path, and their order does not matter.
 
-import { validateJson } from '../../codec/json-scan.js';
-import { Container, Item, TextValue } from '../draft.js';
-import type { PathStep } from '../filter/path.js';
-import { JsonText } from '../json-text.js';
-import { REPEATED } from '../member-finder.js';
-import { withinSizeLimit } from '../patched-value.js';
-import { arrayIndex, shortened } from '../pointer.js';
-import { writeDraft } from '../write.js';
-import { kindText, modified, textValueOf, updateFailed, type Modifier } from './operators.js';
-import { parseUpdate } from './parse-update.js';
+import { validateJson } from '../../codec/json-scan.ts';
+import { Container, Item, TextValue } from '../draft.ts';
+import type { PathStep } from '../filter/path.ts';
+import { JsonText } from '../json-text.ts';
+import { REPEATED } from '../member-finder.ts';
+import { withinSizeLimit } from '../patched-value.ts';
+import { arrayIndex, shortened } from '../pointer.ts';
+import { writeDraft } from '../write.ts';
+import { kindText, modified, textValueOf, updateFailed, type Modifier } from './operators.ts';
+import { parseUpdate } from './parse-update.ts';
 
 /** A position may lie at most this far beyond the end of its array, in all paths of an update together. */
 export const MAX_PADDING = 10_000;

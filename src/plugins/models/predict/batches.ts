@@ -3,11 +3,11 @@
 // if the model does not mix them, they have the same shapes, and each output has a part for each row.
 // A batch that fails is halved until the row is found.
 
-import type { OutcomeJson } from '../model-json.js';
-import type { Model } from '../model.js';
-import { foundText, invalidInput, isRefusalWith, Refusal } from '../refusal.js';
-import { elementCount, elementsOf, shapeText, tensorOfRows, type Tensor, type Tensors } from '../tensor.js';
-import type { Row } from './features.js';
+import type { OutcomeJson } from '../model-json.ts';
+import type { Model } from '../model.ts';
+import { foundText, invalidInput, isRefusalWith, Refusal } from '../refusal.ts';
+import { elementCount, elementsOf, shapeText, tensorOfRows, type Tensor, type Tensors } from '../tensor.ts';
+import type { Row } from './features.ts';
 
 /** Limits the padding of a batch, and the JSON of all outputs of one call. */
 const MAX_ELEMENTS = 2_000_000;

@@ -1,11 +1,11 @@
 // Turns a JSON value into one row of each input of a model. Nothing becomes zero silently: a path
 // that is missing, an element of another type and a wrong length are all `invalid_input`.
 
-import { parseJsonText } from '../../../base/parse-json.js';
-import { parseStoredPath, positionOfStep, type PathStep } from '../../../encoding/json/filter/path.js';
-import type { InputSpec } from '../model-json.js';
-import { foundText, invalidInput, isObject, type Refusal } from '../refusal.js';
-import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.js';
+import { parseJsonText } from '../../../base/parse-json.ts';
+import { parseStoredPath, positionOfStep, type PathStep } from '../../../encoding/json/filter/path.ts';
+import type { InputSpec } from '../model-json.ts';
+import { foundText, invalidInput, isObject, type Refusal } from '../refusal.ts';
+import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.ts';
 
 /** The part of one input that comes from one value. Its shape lacks the dimension of the batch. */
 export interface Feature {

@@ -1,9 +1,9 @@
-import type { CairnClient, Key } from '../../../client/index.js';
-import type { OutcomeJson } from '../model-json.js';
-import type { Model } from '../model.js';
-import { isRefusalWith } from '../refusal.js';
-import { runRows } from './batches.js';
-import { FeatureReader, parseExact, type Row, type Source } from './features.js';
+import type { CairnClient, Key } from '../../../client/index.ts';
+import type { OutcomeJson } from '../model-json.ts';
+import type { Model } from '../model.ts';
+import { isRefusalWith } from '../refusal.ts';
+import { runRows } from './batches.ts';
+import { FeatureReader, parseExact, type Row, type Source } from './features.ts';
 
 export interface StoredValue {
   readonly key: Key;

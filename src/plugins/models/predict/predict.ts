@@ -1,13 +1,13 @@
-import type { CairnClient } from '../../../client/index.js';
-import type { RouteRequest } from '../../runtime/types.js';
-import { objectOf } from '../body.js';
-import type { PredictionJson, ResultJson } from '../model-json.js';
-import type { Models } from '../models.js';
-import { foundText, isRefusalWith, Refusal, badRequest } from '../refusal.js';
-import { runRows } from './batches.js';
-import { FeatureReader } from './features.js';
-import { outcomesOf } from './outcomes.js';
-import type { Model } from '../model.js';
+import type { CairnClient } from '../../../client/index.ts';
+import type { RouteRequest } from '../../runtime/types.ts';
+import { objectOf } from '../body.ts';
+import type { PredictionJson, ResultJson } from '../model-json.ts';
+import type { Models } from '../models.ts';
+import { foundText, isRefusalWith, Refusal, badRequest } from '../refusal.ts';
+import { runRows } from './batches.ts';
+import { FeatureReader } from './features.ts';
+import { outcomesOf } from './outcomes.ts';
+import type { Model } from '../model.ts';
 
 const MAX_ROWS = 1000;
 

@@ -5,7 +5,7 @@
 // between tensors of different ranks, can reach axis 0.
 
 import protobuf from 'protobufjs';
-import type { TensorSpec } from '../tensor.js';
+import type { TensorSpec } from '../tensor.ts';
 
 interface Graph {
   readonly nodes: readonly GraphNode[];

@@ -3,7 +3,7 @@
 // jobs go to a new thread: a run changes nothing, so it is safe to repeat.
 
 import { Worker } from 'node:worker_threads';
-import { Refusal } from '../refusal.js';
+import { Refusal } from '../refusal.ts';
 import type {
   Answer,
   Batch,
@@ -13,7 +13,7 @@ import type {
   Task,
   ThreadData,
   InferenceRequest,
-} from './messages.js';
+} from './messages.ts';
 
 export const MAX_LOADED_MODELS = 8;
 /** The lane looks at the counter this often within one time limit. */

@@ -1,7 +1,7 @@
 // The messages between a lane and its thread. Both directions send lists, because a message costs
 // more than a run of a small model.
 
-import type { Tensor, TensorSpec } from '../tensor.js';
+import type { Tensor, TensorSpec } from '../tensor.ts';
 
 export type NamedTensors = readonly (readonly [name: string, tensor: Tensor])[];
 

@@ -1,8 +1,8 @@
 // `onnxruntime-web` is an optional peer dependency. Cairn builds and runs without it, so this file
 // declares the few types that the plugin needs, and the compiler never sees the import.
 
-import type { Datatype, TensorData, TensorSpec } from '../tensor.js';
-import type { NamedTensors, Signature } from './messages.js';
+import type { Datatype, TensorData, TensorSpec } from '../tensor.ts';
+import type { NamedTensors, Signature } from './messages.ts';
 
 const PACKAGE = 'onnxruntime-web';
 

@@ -3,10 +3,10 @@
 // an endless model delays the fast models once, however often it is called, and the second thread exists only while
 // there is such a model.
 
-import type { PluginLogger } from '../../runtime/types.js';
-import { Refusal } from '../refusal.js';
-import { Lane, type Job, type ModelFile } from './lane.js';
-import type { NamedTensors, Signature, InferenceRequest } from './messages.js';
+import type { PluginLogger } from '../../runtime/types.ts';
+import { Refusal } from '../refusal.ts';
+import { Lane, type Job, type ModelFile } from './lane.ts';
+import type { NamedTensors, Signature, InferenceRequest } from './messages.ts';
 
 const MAX_FAST_RUN_MS = 1000;
 /** A plugin may have 256 calls under way, and those that wait for slow models must not take them all. */

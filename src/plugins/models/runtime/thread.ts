@@ -1,8 +1,8 @@
 // The entry point of the thread of a lane. It carries out one batch at a time, task by task.
 
 import { parentPort, workerData } from 'node:worker_threads';
-import type { Answer, Batch, Failure, FromThread, NamedTensors, Task, ThreadData } from './messages.js';
-import { OnnxRuntime, signatureOf, type Session } from './onnx-runtime.js';
+import type { Answer, Batch, Failure, FromThread, NamedTensors, Task, ThreadData } from './messages.ts';
+import { OnnxRuntime, signatureOf, type Session } from './onnx-runtime.ts';
 
 /** More would not fit into an answer of 16 MiB, and would fill the heap on its way there. */
 const MAX_OUTPUT_ELEMENTS = 2_000_000;

@@ -4,13 +4,13 @@
 // its source is absent (scores-never-go-back). A write that is skipped has a later change behind it.
 
 import { createHash } from 'node:crypto';
-import { ClientError, type CairnClient } from '../../../client/index.js';
-import type { Change, Plugin } from '../../runtime/types.js';
-import type { OutcomeJson } from '../model-json.js';
-import type { Models } from '../models.js';
-import type { ScoreOptions } from '../options.js';
-import { outcomesOf } from '../predict/outcomes.js';
-import { isObject, isRefusalWith } from '../refusal.js';
+import { ClientError, type CairnClient } from '../../../client/index.ts';
+import type { Change, Plugin } from '../../runtime/types.ts';
+import type { OutcomeJson } from '../model-json.ts';
+import type { Models } from '../models.ts';
+import type { ScoreOptions } from '../options.ts';
+import { outcomesOf } from '../predict/outcomes.ts';
+import { isObject, isRefusalWith } from '../refusal.ts';
 
 const MAX_KEY_BYTES = 4096;
 const SWEEP_KEYS = 100;

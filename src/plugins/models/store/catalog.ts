@@ -1,9 +1,9 @@
 // Lists, rolls back and deletes versions. Each change is one transaction, so `current` always names
 // a version that exists (models-are-whole).
 
-import type { CairnClient } from '../../../client/index.js';
-import type { ModelJson, VersionJson } from '../model-json.js';
-import { Refusal } from '../refusal.js';
+import type { CairnClient } from '../../../client/index.ts';
+import type { ModelJson, VersionJson } from '../model-json.ts';
+import { Refusal } from '../refusal.ts';
 import {
   currentKey,
   currentOf,
@@ -16,8 +16,8 @@ import {
   versionKey,
   versionsPrefix,
   type Current,
-} from './keys.js';
-import { MAX_VERSIONS } from './write-version.js';
+} from './keys.ts';
+import { MAX_VERSIONS } from './write-version.ts';
 
 /** It leaves out other keys under `models/`, which a program may have had before the plugin. */
 export async function listModels(cairn: CairnClient): Promise<ModelJson[]> {

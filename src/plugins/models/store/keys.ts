@@ -1,8 +1,8 @@
 // The keys and values of a model. README.md describes them as a format.
 
-import type { VersionJson } from '../model-json.js';
-import { foundText, isObject, Refusal, badRequest } from '../refusal.js';
-import { isDatatype } from '../tensor.js';
+import type { VersionJson } from '../model-json.ts';
+import { foundText, isObject, Refusal, badRequest } from '../refusal.ts';
+import { isDatatype } from '../tensor.ts';
 
 export const MODELS_PREFIX = 'models/';
 export const PART_BYTES = 512 * 1024;

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { CairnClient } from '../../../client/index.js';
+import type { CairnClient } from '../../../client/index.ts';
 import {
   damaged,
   isStoredVersion,
@@ -9,7 +9,7 @@ import {
   uploadKey,
   versionsPrefix,
   type StoredVersion,
-} from './keys.js';
+} from './keys.ts';
 
 export function sha256Of(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('hex');

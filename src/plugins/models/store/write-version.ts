@@ -4,9 +4,9 @@
 // The parts of a push that has died are deleted by a later change of the model.
 
 import { randomUUID } from 'node:crypto';
-import type { CairnClient } from '../../../client/index.js';
-import type { VersionJson } from '../model-json.js';
-import { Refusal } from '../refusal.js';
+import type { CairnClient } from '../../../client/index.ts';
+import type { VersionJson } from '../model-json.ts';
+import { Refusal } from '../refusal.ts';
 import {
   currentKey,
   currentOf,
@@ -17,8 +17,8 @@ import {
   versionsPrefix,
   type Current,
   type StoredVersion,
-} from './keys.js';
-import { sha256Of } from './parts.js';
+} from './keys.ts';
+import { sha256Of } from './parts.ts';
 
 /** One transaction deletes all versions and `current`, and it may have 1,000 operations. */
 export const MAX_VERSIONS = 999;

@@ -2,8 +2,8 @@
 // trigger, and an operator may delete the checkpoint at any time. So each save compares the token of the lock and the
 // revision of the checkpoint's key.
 
-import type { HeldLock } from '../../../client/results.js';
-import type { TriggerContext } from './context.js';
+import type { HeldLock } from '../../../client/results.ts';
+import type { TriggerContext } from './context.ts';
 
 export interface Position {
   /** The handler has processed every change up to this revision. The remaining state is read at this revision. */

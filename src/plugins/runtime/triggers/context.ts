@@ -1,9 +1,9 @@
-import type { Logger } from '../../../base/logger.js';
-import type { BinaryClient } from '../../../client/client.js';
-import { backOffMs } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Random } from '../../../ports/random.js';
-import type { Definition } from './definition.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { BinaryClient } from '../../../client/client.ts';
+import { backOffMs } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { Definition } from './definition.ts';
 
 /** What all parts of one trigger share. */
 export interface TriggerContext {

@@ -1,15 +1,15 @@
 // Checks what the author of a plugin has given to `plugin.trigger`, and names the keys of a trigger.
 
 import { createHash } from 'node:crypto';
-import { CairnError } from '../../../base/errors.js';
-import { JSON_TYPE } from '../../../client/fields.js';
-import { filterText } from '../../../client/filter-text.js';
-import { found } from '../../../client/found.js';
-import type { RawEntry } from '../../../client/results.js';
-import { Matcher } from '../../../encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../../encoding/json/filter/parse-filter.js';
-import { OptionsError } from '../options-error.js';
-import type { TriggerOptions } from '../types.js';
+import { CairnError } from '../../../base/errors.ts';
+import { JSON_TYPE } from '../../../client/fields.ts';
+import { filterText } from '../../../client/filter-text.ts';
+import { found } from '../../../client/found.ts';
+import type { RawEntry } from '../../../client/results.ts';
+import { Matcher } from '../../../encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../../encoding/json/filter/parse-filter.ts';
+import { OptionsError } from '../options-error.ts';
+import type { TriggerOptions } from '../types.ts';
 
 const NAME = /^[A-Za-z0-9][\w.:-]{0,127}$/;
 const MAX_PREFIX_BYTES = 4096;

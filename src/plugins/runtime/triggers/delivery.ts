@@ -5,12 +5,12 @@
 // since that revision would be gone at the end, and the trigger would restart forever. So the state is read in slices.
 // Between two slices the handler gets the changes so far, and the next slice is read at the revision reached.
 
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import { revisionToMs } from '../../../base/times.js';
-import type { Position, StatePosition } from './checkpoint.js';
-import type { TriggerContext } from './context.js';
-import { isBookkeeping } from './definition.js';
-import type { HandlerCalls, RawChange } from './handler-calls.js';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import { revisionToMs } from '../../../base/times.ts';
+import type { Position, StatePosition } from './checkpoint.ts';
+import type { TriggerContext } from './context.ts';
+import { isBookkeeping } from './definition.ts';
+import type { HandlerCalls, RawChange } from './handler-calls.ts';
 
 /** `hasHandled` is false if the position advanced only because time passed without changes. */
 export type OnAdvance = (position: Position, hasHandled: boolean) => void;

@@ -1,14 +1,14 @@
 // Calls the handler of a trigger, which is a user's code: it may throw, change its argument, or
 // never return.
 
-import type { RawFilteredWatchEvent } from '../../../client/results.js';
-import { keyedResult } from '../../../client/keyed-result.js';
-import { parsedEvent } from '../../../client/watch.js';
-import type { Timer, Clock } from '../../../ports/clock.js';
-import type { Change, TriggerHandler } from '../types.js';
-import { pause, pauseAfter, type TriggerContext } from './context.js';
-import { nextTurn } from '../../../ports/slice.js';
-import { errorMessage } from '../../../base/error-message.js';
+import type { RawFilteredWatchEvent } from '../../../client/results.ts';
+import { keyedResult } from '../../../client/keyed-result.ts';
+import { parsedEvent } from '../../../client/watch.ts';
+import type { Timer, Clock } from '../../../ports/clock.ts';
+import type { Change, TriggerHandler } from '../types.ts';
+import { pause, pauseAfter, type TriggerContext } from './context.ts';
+import { nextTurn } from '../../../ports/slice.ts';
+import { errorMessage } from '../../../base/error-message.ts';
 
 /** A change with the stored bytes. */
 export interface RawChange extends Omit<RawFilteredWatchEvent, 'type'> {

@@ -2,12 +2,12 @@
 // memory, and a second loop saves that position periodically. So a list of changes costs no write, and a deleted
 // checkpoint is noticed even while the handler fails.
 
-import { HistoryGoneError } from '../../../client/errors.js';
-import type { HeldLock } from '../../../client/results.js';
-import { CheckpointChanged, CheckpointKey, type Position } from './checkpoint.js';
-import { pause, pauseAfter, type TriggerContext } from './context.js';
-import { Delivery, presentRevision } from './delivery.js';
-import type { HandlerCalls } from './handler-calls.js';
+import { HistoryGoneError } from '../../../client/errors.ts';
+import type { HeldLock } from '../../../client/results.ts';
+import { CheckpointChanged, CheckpointKey, type Position } from './checkpoint.ts';
+import { pause, pauseAfter, type TriggerContext } from './context.ts';
+import { Delivery, presentRevision } from './delivery.ts';
+import type { HandlerCalls } from './handler-calls.ts';
 
 export interface LeaseListener {
   /** Whether this process has ever seen a checkpoint. If so, a missing checkpoint means that somebody deleted it. */

@@ -2,20 +2,20 @@
 // the trigger's lock, and the one that has it delivers the changes behind the checkpoint. The
 // others read the checkpoint for their status. README.md has the whole design.
 
-import { MIN_STEP_MS } from '../../../base/clock-steps.js';
-import type { LogFields, Logger } from '../../../base/logger.js';
-import type { TriggerJson } from '../../../base/plugin-json.js';
-import { revisionToMs } from '../../../base/times.js';
-import { AuthError } from '../../../client/errors.js';
-import { found } from '../../../client/found.js';
-import type { LockOptions } from '../../../client/options.js';
-import type { HeldLock } from '../../../client/results.js';
-import type { TriggerHandler, TriggerOptions } from '../types.js';
-import { parseCheckpoint, type Position } from './checkpoint.js';
-import { pause, pauseAfter, type TriggerContext, TIMINGS, type TriggerTimings } from './context.js';
-import { Definition } from './definition.js';
-import { HandlerCalls, clippedMessage, type TriggerHold } from './handler-calls.js';
-import { LeaseHolder } from './lease-holder.js';
+import { MIN_STEP_MS } from '../../../base/clock-steps.ts';
+import type { LogFields, Logger } from '../../../base/logger.ts';
+import type { TriggerJson } from '../../../base/plugin-json.ts';
+import { revisionToMs } from '../../../base/times.ts';
+import { AuthError } from '../../../client/errors.ts';
+import { found } from '../../../client/found.ts';
+import type { LockOptions } from '../../../client/options.ts';
+import type { HeldLock } from '../../../client/results.ts';
+import type { TriggerHandler, TriggerOptions } from '../types.ts';
+import { parseCheckpoint, type Position } from './checkpoint.ts';
+import { pause, pauseAfter, type TriggerContext, TIMINGS, type TriggerTimings } from './context.ts';
+import { Definition } from './definition.ts';
+import { HandlerCalls, clippedMessage, type TriggerHold } from './handler-calls.ts';
+import { LeaseHolder } from './lease-holder.ts';
 
 /** The part of a client that a trigger needs for its lock. */
 export interface TriggerLocks {

@@ -1,11 +1,11 @@
 // A new cluster has no leader that could say where the replicas go. So its bootstrap needs no
 // messages: each initial member computes the same first Raft configurations from the list in
 // `--cluster`.
-import type { Revision } from '../../../base/times.js';
-import type { GroupHost } from '../../groups/group-host.js';
-import { groupIds } from '../../groups/group-ids.js';
-import type { NodeIdentity } from './node-identity.js';
-import { placePartitions } from './ring.js';
+import type { Revision } from '../../../base/times.ts';
+import type { GroupHost } from '../../groups/group-host.ts';
+import { groupIds } from '../../groups/group-ids.ts';
+import type { NodeIdentity } from './node-identity.ts';
+import { placePartitions } from './ring.ts';
 
 /**
  * By group id: the nodes that hold the group when the cluster begins. The meta group is on all

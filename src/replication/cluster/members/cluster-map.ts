@@ -1,10 +1,10 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { HIGHEST_VERSION, UNNAMED_VERSION } from '../../../base/versions.js';
-import { defineSetting, type SettingDefinition } from '../settings.js';
-import type { Member } from './members.js';
-import { isSplitState, type SplitPlan, type SplitState } from './split-state.js';
-import { isZone, nodesWithoutZone, zonesApply, zonesOf } from './zones.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { HIGHEST_VERSION, UNNAMED_VERSION } from '../../../base/versions.ts';
+import { defineSetting, type SettingDefinition } from '../settings.ts';
+import type { Member } from './members.ts';
+import { isSplitState, type SplitPlan, type SplitState } from './split-state.ts';
+import { isZone, nodesWithoutZone, zonesApply, zonesOf } from './zones.ts';
 
 /**
  * The state of a node in the cluster.

@@ -1,15 +1,15 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { bugPlanted } from '../../../base/mutations.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
 import {
   FEATURE_VERSIONS,
   LOWEST_VERSION,
   UNNAMED_VERSION,
   type Feature,
   type Features,
-} from '../../../base/versions.js';
-import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
-import { atVersion, changeIdentity, type NodeIdentity } from './node-identity.js';
+} from '../../../base/versions.ts';
+import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.ts';
+import { atVersion, changeIdentity, type NodeIdentity } from './node-identity.ts';
 
 export interface ClusterVersionOptions {
   readonly identity: Pick<NodeIdentity, 'nodeId' | 'format' | 'clusterVersion'>;

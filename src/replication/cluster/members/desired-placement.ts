@@ -1,7 +1,7 @@
-import { type ClusterMap, type MapNode } from './cluster-map.js';
-import { placePartitions } from './ring.js';
-import { chooseVoters, oddCount } from './voters.js';
-import { zonesApply, zonesOf } from './zones.js';
+import { type ClusterMap, type MapNode } from './cluster-map.ts';
+import { placePartitions } from './ring.ts';
+import { chooseVoters, oddCount } from './voters.ts';
+import { zonesApply, zonesOf } from './zones.ts';
 
 /** Where a group's replicas belong. */
 export interface DesiredPlacement {

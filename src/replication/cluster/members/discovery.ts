@@ -3,15 +3,15 @@
 // because names resolve late and nodes restart. So the node joins as soon as one listed node reports a cluster map,
 // and forms a cluster only if every listed node reports that it has none (rule discovery-is-unanimous).
 
-import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../base/versions.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { Network } from '../../../ports/network.js';
-import { randomHex } from '../../../ports/random.js';
-import type { PeerSelf } from '../../peers/handshake.js';
-import { requestHello, respondWithHello, type PeerHello } from '../../peers/hello-exchange.js';
-import { ThrottledWarnings } from '../../peers/throttled-warnings.js';
-import type { ClusterContext } from '../context.js';
-import { addressText, type Member } from './members.js';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../base/versions.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { Network } from '../../../ports/network.ts';
+import { randomHex } from '../../../ports/random.ts';
+import type { PeerSelf } from '../../peers/handshake.ts';
+import { requestHello, respondWithHello, type PeerHello } from '../../peers/hello-exchange.ts';
+import { ThrottledWarnings } from '../../peers/throttled-warnings.ts';
+import type { ClusterContext } from '../context.ts';
+import { addressText, type Member } from './members.ts';
 
 const POLL_INTERVAL_MS = 500;
 

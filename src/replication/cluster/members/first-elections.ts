@@ -1,7 +1,7 @@
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { GroupHost } from '../../groups/group-host.js';
-import { NO_MEMBER } from '../../raft/entry.js';
-import { every } from '../jobs.js';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { GroupHost } from '../../groups/group-host.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { every } from '../jobs.ts';
 
 /** The other voters reopen at about the same time, so a campaign is repeated until they respond. */
 const CAMPAIGN_INTERVAL_MS = 20;

@@ -3,10 +3,10 @@
 // So a founder that has chosen its own count adopts 64 when it meets such a founder, and all founders end at the same
 // count (rule founders-agree-on-the-count).
 
-import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
-import type { PeerIdentity } from '../../peers/handshake.js';
-import { changeIdentity, PARTITIONS_IN_DEFAULT_ID, type NodeIdentity } from './node-identity.js';
-import { countOfFounders } from './partition-count.js';
+import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.ts';
+import type { PeerIdentity } from '../../peers/handshake.ts';
+import { changeIdentity, PARTITIONS_IN_DEFAULT_ID, type NodeIdentity } from './node-identity.ts';
+import { countOfFounders } from './partition-count.ts';
 
 /** A mirror cannot split, so a standby starts with enough partitions to grow. */
 const MIN_STANDBY_PARTITIONS = 64;

@@ -1,20 +1,20 @@
-import { CairnError } from '../../../base/errors.js';
-import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../base/versions.js';
-import { Backoff } from '../../../ports/backoff.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Network } from '../../../ports/network.js';
-import type { PeerAddress } from '../../peers/handshake.js';
-import type { ClusterContext } from '../context.js';
-import { versionOf } from './cluster-map.js';
+import { CairnError } from '../../../base/errors.ts';
+import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../base/versions.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Network } from '../../../ports/network.ts';
+import type { PeerAddress } from '../../peers/handshake.ts';
+import type { ClusterContext } from '../context.ts';
+import { versionOf } from './cluster-map.ts';
 import {
   acceptsPartitionsOption,
   atVersion,
   createIdentity,
   writeIdentity,
   type NodeIdentity,
-} from './node-identity.js';
-import { callSeed } from '../../peers/seed-call.js';
-import { MEMBERSHIP, type ClusterResponse } from './requests.js';
+} from './node-identity.ts';
+import { callSeed } from '../../peers/seed-call.ts';
+import { MEMBERSHIP, type ClusterResponse } from './requests.ts';
 
 /** How long to try, as the nodes of the cluster may be starting too. */
 const TIMEOUT_MS = 60_000;

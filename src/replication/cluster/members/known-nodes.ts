@@ -1,13 +1,13 @@
-import { isOutOfSpace } from '../../../ports/disk.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { belowLowestReason } from '../../../base/versions.js';
-import { adoptCount, mustAdoptCount } from './founding-count.js';
-import type { Contact, NodeIdentity } from './node-identity.js';
-import { PeerBindings } from './peer-bindings.js';
-import type { PeerIdentity, PeerAddress } from '../../peers/handshake.js';
-import type { Refusal } from '../../peers/refusal.js';
-import { nonMemberReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
-import type { ClusterVersion, ClusterVersionOptions } from './cluster-version.js';
+import { isOutOfSpace } from '../../../ports/disk.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { belowLowestReason } from '../../../base/versions.ts';
+import { adoptCount, mustAdoptCount } from './founding-count.ts';
+import type { Contact, NodeIdentity } from './node-identity.ts';
+import { PeerBindings } from './peer-bindings.ts';
+import type { PeerIdentity, PeerAddress } from '../../peers/handshake.ts';
+import type { Refusal } from '../../peers/refusal.ts';
+import { nonMemberReason, versionOf, wasRemoved, type ClusterMap, type NodeDescriptor } from './cluster-map.ts';
+import type { ClusterVersion, ClusterVersionOptions } from './cluster-version.ts';
 
 export interface KnownNodesOptions extends Pick<ClusterVersionOptions, 'dataDir' | 'disk' | 'logger'> {
   readonly identity: NodeIdentity;

@@ -1,6 +1,6 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import type { LedPartition, NodeReport } from '../../../encoding/codec/report-protocol.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import type { LedPartition, NodeReport } from '../../../encoding/codec/report-protocol.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
 
 /** The polling interval while `isNeeded`, and the minimum interval between polls while a request waits for a leader. */
 const ASK_EVERY_MS = 1000;

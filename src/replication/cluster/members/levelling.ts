@@ -5,7 +5,7 @@
 // So *levelling* follows the walk. It moves single replicas until each node is near its share, and prefers the moves
 // that pass the shortest arc of the ring. A similar set of nodes thus gets similar moves.
 
-import type { ZoneQuota } from './zone-quotas.js';
+import type { ZoneQuota } from './zone-quotas.ts';
 
 /** A node may store this many times its share, and always its share rounded up. Tighter bounds would move more data. */
 export const REPLICA_TOLERANCE = 1.2;

@@ -1,5 +1,5 @@
-import { CairnError } from '../../../base/errors.js';
-import type { PeerAddress } from '../../peers/handshake.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { PeerAddress } from '../../peers/handshake.ts';
 
 /** A node that a cluster begins with, and where others reach it. */
 export interface Member extends PeerAddress {

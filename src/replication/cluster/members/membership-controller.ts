@@ -1,8 +1,8 @@
-import type { Revision } from '../../../base/times.js';
-import { LOWEST_VERSION } from '../../../base/versions.js';
-import type { LeaderCache } from './leader-cache.js';
-import type { ClusterContext } from '../context.js';
-import { storeBegin } from './bootstrap.js';
+import type { Revision } from '../../../base/times.ts';
+import { LOWEST_VERSION } from '../../../base/versions.ts';
+import type { LeaderCache } from './leader-cache.ts';
+import type { ClusterContext } from '../context.ts';
+import { storeBegin } from './bootstrap.ts';
 import {
   firstMap,
   versionOf,
@@ -11,10 +11,10 @@ import {
   withoutNode,
   type ClusterMap,
   type NodeDescriptor,
-} from './cluster-map.js';
-import type { ClusterVersion } from './cluster-version.js';
-import type { Setting } from '../settings.js';
-import { zonesApply } from './zones.js';
+} from './cluster-map.ts';
+import type { ClusterVersion } from './cluster-version.ts';
+import type { Setting } from '../settings.ts';
+import { zonesApply } from './zones.ts';
 
 export interface MembershipControllerOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly map: Setting<ClusterMap>;

@@ -2,19 +2,19 @@
 // lost. So the cluster map states only who the members are. Each Raft leader derives the desired
 // placement from it and reconciles its own group, by learners and joint consensus. This file
 // handles requests that change the map, and runs the reconciliation loops of this node.
-import type { Redundancy, ZoneStatus } from '../../../base/cluster-json.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { CairnError } from '../../../base/errors.js';
-import { LOWEST_VERSION } from '../../../base/versions.js';
-import type { Timer } from '../../../ports/clock.js';
-import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
-import type { Group } from '../../groups/group.js';
-import type { ClusterContext } from '../context.js';
-import { everyOnMetaLeader } from '../jobs.js';
-import { checkFence, RpcEndpoint, type Fenced } from '../leader-rpc.js';
-import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
-import { placementOf } from './node-report.js';
-import { MembershipController, type MembershipControllerOptions } from './membership-controller.js';
+import type { Redundancy, ZoneStatus } from '../../../base/cluster-json.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { LOWEST_VERSION } from '../../../base/versions.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.ts';
+import type { Group } from '../../groups/group.ts';
+import type { ClusterContext } from '../context.ts';
+import { everyOnMetaLeader } from '../jobs.ts';
+import { checkFence, RpcEndpoint, type Fenced } from '../leader-rpc.ts';
+import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.ts';
+import { placementOf } from './node-report.ts';
+import { MembershipController, type MembershipControllerOptions } from './membership-controller.ts';
 import {
   changesMap,
   mustKnow,
@@ -28,9 +28,9 @@ import {
   type ClusterMap,
   type NodeDescriptor,
   type RemovedNode,
-} from './cluster-map.js';
-import { movesOf, redundancyOf, type Moves, type Placement } from './moves.js';
-import { Rebalancer, type RebalancerOptions } from './rebalancer.js';
+} from './cluster-map.ts';
+import { movesOf, redundancyOf, type Moves, type Placement } from './moves.ts';
+import { Rebalancer, type RebalancerOptions } from './rebalancer.ts';
 import {
   MEMBERSHIP,
   type ClusterResponse,
@@ -39,8 +39,8 @@ import {
   type MapRequest,
   type MembershipResponse,
   type MembershipRequest,
-} from './requests.js';
-import { committedCount } from './split-state.js';
+} from './requests.ts';
+import { committedCount } from './split-state.ts';
 
 /** How often a node checks whether something has to change. */
 const POLL_INTERVAL_MS = 500;

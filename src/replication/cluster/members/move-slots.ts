@@ -2,9 +2,9 @@
 // else. But a move may never end: its source may be damaged, or its target full. Such a move must not keep its slot (rule
 // stalled-work-yields). It still goes on, and its snapshot is retried.
 
-import type { Clock } from '../../../ports/clock.js';
-import type { Group } from '../../groups/group.js';
-import type { MemberProgress } from '../../raft/raft.js';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Group } from '../../groups/group.ts';
+import type { MemberProgress } from '../../raft/raft.ts';
 
 /** The limit on the moves that advance, and on the moves to one node, including its stalled moves. */
 const MAX_MOVING = 2;

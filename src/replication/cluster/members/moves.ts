@@ -1,7 +1,7 @@
-import type { NodeMoves, Redundancy } from '../../../base/cluster-json.js';
-import type { LedPartition } from '../../../encoding/codec/report-protocol.js';
-import { acceptedCopiesOf, type ClusterMap } from './cluster-map.js';
-import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
+import type { NodeMoves, Redundancy } from '../../../base/cluster-json.ts';
+import type { LedPartition } from '../../../encoding/codec/report-protocol.ts';
+import { acceptedCopiesOf, type ClusterMap } from './cluster-map.ts';
+import { wantedVoters, type DesiredPlacement } from './desired-placement.ts';
 
 /** Where a group's replicas are. */
 export type Placement = Pick<LedPartition, 'members' | 'isChanging'>;

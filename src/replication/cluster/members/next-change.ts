@@ -1,7 +1,7 @@
-import type { ConfigChange, Configuration, Member } from '../../raft/configuration.js';
-import type { MemberId } from '../../raft/entry.js';
-import { nodeOf, wasRemoved, type ClusterMap } from './cluster-map.js';
-import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
+import type { ConfigChange, Configuration, Member } from '../../raft/configuration.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import { nodeOf, wasRemoved, type ClusterMap } from './cluster-map.ts';
+import { wantedVoters, type DesiredPlacement } from './desired-placement.ts';
 
 /**
  * The next change that brings a group closer to its goal. Null if the goal is reached, or if

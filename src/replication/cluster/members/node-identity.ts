@@ -1,12 +1,12 @@
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { revisionAtMs, type Revision } from '../../../base/times.js';
-import { HIGHEST_VERSION, opensDirectoryFormat } from '../../../base/versions.js';
-import { readKeptJson, readKeptOrRecall, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
-import type { Clock } from '../../../ports/clock.js';
-import { randomHex, type Random } from '../../../ports/random.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Member } from './members.js';
-import type { PreparedSplit } from './split-state.js';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { revisionAtMs, type Revision } from '../../../base/times.ts';
+import { HIGHEST_VERSION, opensDirectoryFormat } from '../../../base/versions.ts';
+import { readKeptJson, readKeptOrRecall, replaceKeptJson } from '../../../encoding/codec/kept-json.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { randomHex, type Random } from '../../../ports/random.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Member } from './members.ts';
+import type { PreparedSplit } from './split-state.ts';
 
 /**
  * The identity of a data directory, in `<data-dir>/identity.json`: one line of JSON, then the

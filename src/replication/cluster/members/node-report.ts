@@ -1,13 +1,13 @@
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
 import {
   decodeNodeReport,
   encodeNodeReport,
   type LedPartition,
   type NodeReport,
   type ReportedMember,
-} from '../../../encoding/codec/report-protocol.js';
-import type { Group } from '../../groups/group.js';
-import { NOTHING, type Rpc } from '../../peers/rpc.js';
+} from '../../../encoding/codec/report-protocol.ts';
+import type { Group } from '../../groups/group.ts';
+import { NOTHING, type Rpc } from '../../peers/rpc.ts';
 
 export const REPORT: Rpc<null, NodeReport> = {
   number: peerWire.Rpc.REPORT,

@@ -1,19 +1,19 @@
-import { CairnError } from '../../../base/errors.js';
-import type { PeerAddress } from '../../peers/handshake.js';
-import type { PeerTransport } from '../../peers/transport.js';
-import type { ClusterContext } from '../context.js';
-import type { Setting, Settings } from '../settings.js';
-import { CLUSTER_MAP, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
-import type { ClusterVersion } from './cluster-version.js';
-import type { CopyGuard } from './copies/copy-guard.js';
-import type { KnownNodes } from './known-nodes.js';
-import type { LeaderCache } from './leader-cache.js';
-import { Membership } from './membership.js';
-import type { NodeIdentity } from './node-identity.js';
-import { nodeReport, REPORT } from './node-report.js';
-import { MEMBERSHIP } from './requests.js';
-import { Upgrade } from './upgrade.js';
-import { zoneWarnings } from './zone-warnings.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { PeerAddress } from '../../peers/handshake.ts';
+import type { PeerTransport } from '../../peers/transport.ts';
+import type { ClusterContext } from '../context.ts';
+import type { Setting, Settings } from '../settings.ts';
+import { CLUSTER_MAP, type ClusterMap, type NodeDescriptor } from './cluster-map.ts';
+import type { ClusterVersion } from './cluster-version.ts';
+import type { CopyGuard } from './copies/copy-guard.ts';
+import type { KnownNodes } from './known-nodes.ts';
+import type { LeaderCache } from './leader-cache.ts';
+import { Membership } from './membership.ts';
+import type { NodeIdentity } from './node-identity.ts';
+import { nodeReport, REPORT } from './node-report.ts';
+import { MEMBERSHIP } from './requests.ts';
+import { Upgrade } from './upgrade.ts';
+import { zoneWarnings } from './zone-warnings.ts';
 
 /** When a node is silent for this long, other nodes get its replicas. */
 const DEAD_AFTER_MS = 5 * 60_000;

@@ -1,8 +1,8 @@
-import { MAX_PARTITIONS } from '../../../base/split-json.js';
-import { firstMap, type ClusterMap, type MapNode } from './cluster-map.js';
-import { desiredPlacementsOf } from './desired-placement.js';
-import { REPLICA_TOLERANCE } from './levelling.js';
-import { byZone, zonesApply } from './zones.js';
+import { MAX_PARTITIONS } from '../../../base/split-json.ts';
+import { firstMap, type ClusterMap, type MapNode } from './cluster-map.ts';
+import { desiredPlacementsOf } from './desired-placement.ts';
+import { REPLICA_TOLERANCE } from './levelling.ts';
+import { byZone, zonesApply } from './zones.ts';
 
 /** The highest load of a node, as a multiple of its share. */
 interface Imbalance {

@@ -1,6 +1,6 @@
-import { CorruptionError } from '../../../base/errors.js';
-import { readKeptJson, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
-import type { SyncDisk } from '../../../ports/disk.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import { readKeptJson, replaceKeptJson } from '../../../encoding/codec/kept-json.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
 
 const FILE = 'peers.json';
 const NOBODY: readonly string[] = [];

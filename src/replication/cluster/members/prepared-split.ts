@@ -2,17 +2,17 @@
 // identity.json all that the new groups start with. One more write of that file, with the new partition count, commits
 // this node. Each start repeats the remaining steps until the record is gone.
 
-import { failpoint } from '../../../base/failpoints.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import { emptyGroupState, type GroupState } from '../../../storage/lsm/version/version-edit.js';
-import { META_GROUP } from '../../groups/group-ids.js';
-import { keepRepairBoundOf } from '../../groups/recovery/repairs.js';
-import { encodeConfiguration } from '../../raft/configuration-codec.js';
-import { NO_CONFIGURATION } from '../../raft/configuration.js';
-import { NO_MEMBER } from '../../raft/entry.js';
-import { changeIdentity, foundingPartitionsOf, type NodeIdentity } from './node-identity.js';
-import type { PreparedSplit } from './split-state.js';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import { emptyGroupState, type GroupState } from '../../../storage/lsm/version/version-edit.ts';
+import { META_GROUP } from '../../groups/group-ids.ts';
+import { keepRepairBoundOf } from '../../groups/recovery/repairs.ts';
+import { encodeConfiguration } from '../../raft/configuration-codec.ts';
+import { NO_CONFIGURATION } from '../../raft/configuration.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { changeIdentity, foundingPartitionsOf, type NodeIdentity } from './node-identity.ts';
+import type { PreparedSplit } from './split-state.ts';
 
 /** Durably stores the record, or removes it with null. */
 export function storePreparedSplit(disk: SyncDisk, dataDir: string, split: PreparedSplit | null): NodeIdentity {

@@ -1,13 +1,13 @@
-import type { Group } from '../../groups/group.js';
-import type { MemberProgress } from '../../raft/raft.js';
-import type { ClusterContext } from '../context.js';
-import type { ClusterMap } from './cluster-map.js';
-import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
-import type { Setting } from '../settings.js';
-import { MoveSlots } from './move-slots.js';
-import { nextChange } from './next-change.js';
-import { holdsMoves } from './split-state.js';
-import { inOtherZones } from './zones.js';
+import type { Group } from '../../groups/group.ts';
+import type { MemberProgress } from '../../raft/raft.ts';
+import type { ClusterContext } from '../context.ts';
+import type { ClusterMap } from './cluster-map.ts';
+import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.ts';
+import type { Setting } from '../settings.ts';
+import { MoveSlots } from './move-slots.ts';
+import { nextChange } from './next-change.ts';
+import { holdsMoves } from './split-state.ts';
+import { inOtherZones } from './zones.ts';
 
 /** 2 s. A move to a member that has not responded for longer takes no slot. */
 const GONE_TICKS = 40;

@@ -1,10 +1,10 @@
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../peers/rpc.js';
-import type { MemberId } from '../../raft/entry.js';
-import { jsonRpc } from '../leader-rpc.js';
-import type { ClusterMap, NodeDescriptor, NodeState } from './cluster-map.js';
-import type { Member } from './members.js';
-import { isZone } from './zones.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../peers/rpc.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import { jsonRpc } from '../leader-rpc.ts';
+import type { ClusterMap, NodeDescriptor, NodeState } from './cluster-map.ts';
+import type { Member } from './members.ts';
+import { isZone } from './zones.ts';
 
 /** What nodes ask each other about the cluster's members. It is JSON, as it is rare and small. */
 export type MembershipRequest =

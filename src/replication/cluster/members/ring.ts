@@ -1,11 +1,11 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { binarySearch } from '../../../base/binary-search.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { levelReplicas, type LevelledNode } from './levelling.js';
-import { chooseLeaders, type LeadingNode } from './preferred-leaders.js';
-import { chooseVoters, oddCount } from './voters.js';
-import { zoneQuotas, type ZoneQuota } from './zone-quotas.js';
-import { byZone } from './zones.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { binarySearch } from '../../../base/binary-search.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { levelReplicas, type LevelledNode } from './levelling.ts';
+import { chooseLeaders, type LeadingNode } from './preferred-leaders.ts';
+import { chooseVoters, oddCount } from './voters.ts';
+import { zoneQuotas, type ZoneQuota } from './zone-quotas.ts';
+import { byZone } from './zones.ts';
 
 /** A node as the ring sees it. */
 export interface RingMember {

@@ -1,10 +1,10 @@
 // The state of a split is a member of the cluster map, so that one compare-and-swap covers both the split and the
 // nodes that take part in it. database/splits/README.md describes the steps.
 
-import { invalidRequest, splitRefused } from '../../../base/errors.js';
-import { MAX_PARTITIONS, type PlannedSplitJson } from '../../../base/split-json.js';
-import type { Revision } from '../../../base/times.js';
-import type { MemberId } from '../../raft/entry.js';
+import { invalidRequest, splitRefused } from '../../../base/errors.ts';
+import { MAX_PARTITIONS, type PlannedSplitJson } from '../../../base/split-json.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { MemberId } from '../../raft/entry.ts';
 
 const STAGES = ['waiting', 'copying', 'sealing', 'committed', 'cancelled'] as const;
 

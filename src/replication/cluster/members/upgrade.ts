@@ -1,14 +1,14 @@
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { LOWEST_VERSION } from '../../../base/versions.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { Rpc } from '../../peers/rpc.js';
-import { Backoff } from '../../../ports/backoff.js';
-import type { ClusterContext } from '../context.js';
-import { jsonRpc, retry, RpcEndpoint, withLeader } from '../leader-rpc.js';
-import { versionOf, withVersion, type ClusterMap } from './cluster-map.js';
-import type { ClusterVersion } from './cluster-version.js';
-import type { Setting } from '../settings.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { LOWEST_VERSION } from '../../../base/versions.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { Rpc } from '../../peers/rpc.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import type { ClusterContext } from '../context.ts';
+import { jsonRpc, retry, RpcEndpoint, withLeader } from '../leader-rpc.ts';
+import { versionOf, withVersion, type ClusterMap } from './cluster-map.ts';
+import type { ClusterVersion } from './cluster-version.ts';
+import type { Setting } from '../settings.ts';
 
 export type UpgradeRequest =
   /** The leader of the meta group runs the upgrade, and responds with the new version. */

@@ -1,4 +1,4 @@
-import { byZone } from './zones.js';
+import { byZone } from './zones.ts';
 
 /**
  * The nodes that vote in a group over several zones: the largest odd set of at most `most` nodes in

@@ -1,6 +1,6 @@
-import type { Logger } from '../../../base/logger.js';
-import { nodeOf, type ClusterMap } from './cluster-map.js';
-import { zonesApply, zonesOf } from './zones.js';
+import type { Logger } from '../../../base/logger.ts';
+import { nodeOf, type ClusterMap } from './cluster-map.ts';
+import { zonesApply, zonesOf } from './zones.ts';
 
 /**
  * Logs zone changes caused by a restart or a removal, because they may be unintended. None of them stops the node,

@@ -1,13 +1,13 @@
-import type { ZoneStatus } from '../../../base/cluster-json.js';
-import type { ClusterMap } from '../members/cluster-map.js';
-import type { LeaderCache } from '../members/leader-cache.js';
-import { placementOf } from '../members/node-report.js';
-import type { VoterSets } from './zone-loss.js';
-import { zoneStatus, type ZoneNode } from './zone-status.js';
-import type { ReportedMember } from '../../../encoding/codec/report-protocol.js';
-import type { Group } from '../../groups/group.js';
-import type { PeerTransport } from '../../peers/transport.js';
-import type { ClusterContext } from '../context.js';
+import type { ZoneStatus } from '../../../base/cluster-json.ts';
+import type { ClusterMap } from '../members/cluster-map.ts';
+import type { LeaderCache } from '../members/leader-cache.ts';
+import { placementOf } from '../members/node-report.ts';
+import type { VoterSets } from './zone-loss.ts';
+import { zoneStatus, type ZoneNode } from './zone-status.ts';
+import type { ReportedMember } from '../../../encoding/codec/report-protocol.ts';
+import type { Group } from '../../groups/group.ts';
+import type { PeerTransport } from '../../peers/transport.ts';
+import type { ClusterContext } from '../context.ts';
 
 export interface NodeZonesOptions extends Pick<ClusterContext, 'nodeId' | 'host'> {
   readonly peers: Pick<PeerTransport, 'isUp' | 'roundTripMs'>;

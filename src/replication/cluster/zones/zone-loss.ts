@@ -1,4 +1,4 @@
-import type { Loss } from '../../../base/cluster-json.js';
+import type { Loss } from '../../../base/cluster-json.ts';
 
 /**
  * The voters of a Raft group, by node id. A joint configuration has two sets, and the group needs a

@@ -4,8 +4,8 @@ import {
   type ZoneEntry,
   type ZoneFacts,
   type ZoneWarning,
-} from '../../../base/cluster-json.js';
-import { isHarmless } from './zone-loss.js';
+} from '../../../base/cluster-json.ts';
+import { isHarmless } from './zone-loss.ts';
 
 /** Cairn is tested with round trips up to this. */
 const MAX_ROUND_TRIP_MS = 150;

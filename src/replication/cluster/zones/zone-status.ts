@@ -1,9 +1,9 @@
 // Computes which zones can fail right now without an outage. The desired placement is not enough for that, because
 // replicas may still be moving and nodes may already be down. The status therefore uses the actual voters. The node
 // also produces the messages, which the `cairn` command, the console and the metrics only display.
-import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.js';
-import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.js';
-import { summaryOf, warningsOf } from './zone-messages.js';
+import type { Loss, ZoneEntry, ZoneFacts, ZoneRoundTrip, ZoneStatus } from '../../../base/cluster-json.ts';
+import { isHarmless, lossWithout, type ActualVoters } from './zone-loss.ts';
+import { summaryOf, warningsOf } from './zone-messages.ts';
 
 /** A member of the cluster as this node sees it. */
 export interface ZoneNode {

@@ -6,9 +6,9 @@
 // reaches, that peer is alive and the link is *broken*. Both ends of a broken link hand their groups to nodes with fewer
 // broken links (rule leaders-reach-all-nodes). Like all health, this is only a preference, and safety never relies on it.
 
-import type { Logger } from '../../../base/logger.js';
-import type { LinkReport } from '../../../base/slowness.js';
-import { MIN_RECOVERY_MS } from './verdict.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { LinkReport } from '../../../base/slowness.ts';
+import { MIN_RECOVERY_MS } from './verdict.ts';
 
 /** A peer is reported after this long without contact. A shorter gap is an ordinary reconnection. */
 const REPORT_AFTER_MS = 1000;

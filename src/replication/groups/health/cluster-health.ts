@@ -7,11 +7,11 @@
 // slow-node-leads-nothing). None of this needs the slow node's disk. Health is only a preference: a slow node still
 // votes and replicates, and it leads a group that no other member can lead.
 
-import type { Logger } from '../../../base/logger.js';
-import type { HealthReport, Latencies, SlowCause, Slowness } from '../../../base/slowness.js';
-import type { Clock } from '../../../ports/clock.js';
-import { BrokenLinks } from './broken-links.js';
-import { isMuchSlower, Verdict, type Measurement } from './verdict.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { HealthReport, Latencies, SlowCause, Slowness } from '../../../base/slowness.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { BrokenLinks } from './broken-links.ts';
+import { isMuchSlower, Verdict, type Measurement } from './verdict.ts';
 
 /** The lower rank makes the better leader. */
 export const HEALTHY = 0;

@@ -1,9 +1,9 @@
-import type { Latencies } from '../../../base/slowness.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Log } from '../../../storage/log/log.js';
-import { LatencyWindow } from './latency-window.js';
-import { MIN_SLOW_MS, SLOW_RATIO, type Measurement } from './verdict.js';
+import type { Latencies } from '../../../base/slowness.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { Log } from '../../../storage/log/log.ts';
+import { LatencyWindow } from './latency-window.ts';
+import { MIN_SLOW_MS, SLOW_RATIO, type Measurement } from './verdict.ts';
 
 const INTERVAL_MS = 250;
 /** While tables respond fast, they are probed only this often. */

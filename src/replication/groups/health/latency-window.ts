@@ -1,4 +1,4 @@
-import type { Clock } from '../../../ports/clock.js';
+import type { Clock } from '../../../ports/clock.ts';
 
 const WINDOW_INTERVALS = 8;
 

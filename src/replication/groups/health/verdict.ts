@@ -2,7 +2,7 @@
 // so the node compares itself with its peers. The comparison is biased against alarms: it sets this node's sustained
 // latency against the peers' peaks. The verdict has hysteresis in both latency and time, so that leaders do not flap.
 
-import { RESOURCES, type Latencies, type Resource, type SlowCause, type Slowness } from '../../../base/slowness.js';
+import { RESOURCES, type Latencies, type Resource, type SlowCause, type Slowness } from '../../../base/slowness.ts';
 
 /** Lower latencies never make a node slow. */
 export const MIN_SLOW_MS: Latencies = { cpu: 25, log: 50, tables: 50, network: 100 };

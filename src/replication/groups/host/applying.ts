@@ -1,15 +1,15 @@
-import type { CairnError } from '../../../base/errors.js';
-import { Fifo } from '../../../base/fifo.js';
-import { detour, failpoint } from '../../../base/failpoints.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import { PrefetchList } from '../../../storage/lsm/memtable/hash-index.js';
-import { CLUSTER_DATA, TRANSACTIONS } from '../../../storage/lsm/row-key.js';
-import type { Clock } from '../../../ports/clock.js';
-import { entryBytes, type Entry } from '../../raft/entry.js';
-import { applyWrite, hasNamespace, listKeys } from '../apply.js';
-import type { Group } from '../group.js';
-import { settling, Waiters, type Done } from '../waiters.js';
-import { SLICE_MS } from '../../../ports/slice.js';
+import type { CairnError } from '../../../base/errors.ts';
+import { Fifo } from '../../../base/fifo.ts';
+import { detour, failpoint } from '../../../base/failpoints.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import { PrefetchList } from '../../../storage/lsm/memtable/hash-index.ts';
+import { CLUSTER_DATA, TRANSACTIONS } from '../../../storage/lsm/row-key.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { entryBytes, type Entry } from '../../raft/entry.ts';
+import { applyWrite, hasNamespace, listKeys } from '../apply.ts';
+import type { Group } from '../group.ts';
+import { settling, Waiters, type Done } from '../waiters.ts';
+import { SLICE_MS } from '../../../ports/slice.ts';
 
 /** The number of entries that are applied per clock check and per prefetch. */
 const STEP_ENTRIES = 32;

@@ -1,8 +1,8 @@
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Pacing } from '../../raft/pacing.js';
-import type { Group } from '../group.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Pacing } from '../../raft/pacing.ts';
+import type { Group } from '../group.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
 
 /** The shortest window, and the most that a stalled follower adds to a write. */
 export const BATCH_WINDOW_MS = 10;

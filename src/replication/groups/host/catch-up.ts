@@ -2,9 +2,9 @@
 // how far behind it is: heartbeats name only the commit index that it has, and a few entries may be very large. So
 // the replica asks its leader with a ReadIndex round, until it has applied a round's index in a short time.
 
-import type { Clock } from '../../../ports/clock.js';
-import { NO_MEMBER } from '../../raft/entry.js';
-import type { Group } from '../group.js';
+import type { Clock } from '../../../ports/clock.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import type { Group } from '../group.ts';
 
 /** A round includes a round trip to the leader, the leader's round trip to a quorum, and the lag under steady writes. */
 const MAX_ROUND_MS = 1000;

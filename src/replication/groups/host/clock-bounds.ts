@@ -1,13 +1,13 @@
-import type { CairnError } from '../../../base/errors.js';
-import { Fifo } from '../../../base/fifo.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { Revision } from '../../../base/times.js';
-import type { Log } from '../../../storage/log/log.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { RevisionClock } from '../revision-clock.js';
-import { settling, Waiters } from '../waiters.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import type { CairnError } from '../../../base/errors.ts';
+import { Fifo } from '../../../base/fifo.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Log } from '../../../storage/log/log.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { RevisionClock } from '../revision-clock.ts';
+import { settling, Waiters } from '../waiters.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
 
 /** Persists an upper bound for the revision clock in the log, and lets callers wait until it covers a timestamp. */
 export class ClockBounds {

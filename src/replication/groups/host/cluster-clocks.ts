@@ -1,9 +1,9 @@
-import { bugPlanted } from '../../../base/mutations.js';
-import { REVISIONS_PER_MS, revisionToMs, type Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
-import { quorumValue } from '../../raft/quorum.js';
-import type { Raft } from '../../raft/raft.js';
-import type { RevisionClock } from '../revision-clock.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { REVISIONS_PER_MS, revisionToMs, type Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { quorumValue } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { RevisionClock } from '../revision-clock.ts';
 
 /** How far the revision clock may be ahead of the median of the voters' wall clocks. */
 export const AHEAD = 500 * REVISIONS_PER_MS;

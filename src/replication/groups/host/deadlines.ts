@@ -1,7 +1,7 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { Group } from '../group.js';
-import type { TurnLoop } from './turn-loop.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { Group } from '../group.ts';
+import type { TurnLoop } from './turn-loop.ts';
 
 const CHECK_MS = 500;
 

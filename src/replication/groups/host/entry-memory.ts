@@ -1,7 +1,7 @@
-import { copyInto } from '../../../base/bytes.js';
-import type { Entry } from '../../raft/entry.js';
-import type { Group } from '../group.js';
-import { PayloadSlabs } from '../../../base/payload-slabs.js';
+import { copyInto } from '../../../base/bytes.ts';
+import type { Entry } from '../../raft/entry.ts';
+import type { Group } from '../group.ts';
+import { PayloadSlabs } from '../../../base/payload-slabs.ts';
 
 const SHARED_SLAB_BYTES = 256 * 1024;
 /** The slabs of all partitions have this size together. With few partitions, entries of kilobytes then share slabs too. */

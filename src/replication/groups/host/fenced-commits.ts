@@ -1,8 +1,8 @@
-import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Group } from '../group.js';
-import { settling, Waiters } from '../waiters.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import type { Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Group } from '../group.ts';
+import { settling, Waiters } from '../waiters.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
 
 interface Fence {
   above: Revision;

@@ -1,14 +1,14 @@
-import { CairnError } from '../../../base/errors.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { preferring } from '../../../base/preferring.js';
-import type { Clock } from '../../../ports/clock.js';
-import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
-import type { MemberProgress, Raft } from '../../raft/raft.js';
-import type { Group } from '../group.js';
-import { HEALTHY, SLOW, type ClusterHealth } from '../health/cluster-health.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { TurnSchedule } from './turn-schedule.js';
-import type { WriteOrigins } from './write-origins.js';
+import { CairnError } from '../../../base/errors.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { preferring } from '../../../base/preferring.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { NO_MEMBER, type MemberId } from '../../raft/entry.ts';
+import type { MemberProgress, Raft } from '../../raft/raft.ts';
+import type { Group } from '../group.ts';
+import { HEALTHY, SLOW, type ClusterHealth } from '../health/cluster-health.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
+import type { WriteOrigins } from './write-origins.ts';
 
 /** The maximum number of concurrent leadership transfers. Each transfer blocks writes for a few milliseconds. */
 const MOVES_AT_A_TIME = 8;

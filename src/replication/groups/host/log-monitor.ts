@@ -1,5 +1,5 @@
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Log } from '../../../storage/log/log.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Log } from '../../../storage/log/log.ts';
 
 /** One second: an election timeout with Raft's default options. */
 const HANGING_TICKS = 20;

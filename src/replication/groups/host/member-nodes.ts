@@ -1,8 +1,8 @@
-import { CairnError } from '../../../base/errors.js';
-import type { DataDirectory } from '../../raft/configuration.js';
-import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
-import type { Group } from '../group.js';
-import type { Leaders } from '../leaders.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { DataDirectory } from '../../raft/configuration.ts';
+import { NO_MEMBER, type MemberId } from '../../raft/entry.ts';
+import type { Group } from '../group.ts';
+import type { Leaders } from '../leaders.ts';
 
 /** Maps members to data directories, using the newest or committed configuration, or else the member's last message. */
 export class MemberNodes {

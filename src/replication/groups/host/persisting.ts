@@ -1,15 +1,15 @@
-import { Fifo } from '../../../base/fifo.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import type { Log } from '../../../storage/log/log.js';
-import type { Entry } from '../../raft/entry.js';
-import type { Raft } from '../../raft/raft.js';
-import type { IndexRange, PersistRequest } from '../../raft/ready.js';
-import { entryKindOf } from '../entry-kinds.js';
-import type { Group } from '../group.js';
-import type { ClockBounds } from './clock-bounds.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import { Fifo } from '../../../base/fifo.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import type { Log } from '../../../storage/log/log.ts';
+import type { Entry } from '../../raft/entry.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { IndexRange, PersistRequest } from '../../raft/ready.ts';
+import { entryKindOf } from '../entry-kinds.ts';
+import type { Group } from '../group.ts';
+import type { ClockBounds } from './clock-bounds.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
 
 /** A persist request of a core, on its way to the disk. */
 export interface Writing {

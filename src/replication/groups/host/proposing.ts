@@ -1,14 +1,14 @@
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { Member } from '../../raft/configuration.js';
-import type { ProposalRefusal } from '../../raft/ready.js';
-import type { EntryDone, Group } from '../group.js';
-import type { ClusterHealth } from '../health/cluster-health.js';
-import { RowWriter } from '../rows.js';
-import type { EntryMemory } from './entry-memory.js';
-import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
-import { WritePacer } from './write-pacer.js';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Member } from '../../raft/configuration.ts';
+import type { ProposalRefusal } from '../../raft/ready.ts';
+import type { EntryDone, Group } from '../group.ts';
+import type { ClusterHealth } from '../health/cluster-health.ts';
+import { RowWriter } from '../rows.ts';
+import type { EntryMemory } from './entry-memory.ts';
+import type { TurnLoop, TurnLoopOptions } from './turn-loop.ts';
+import { WritePacer } from './write-pacer.ts';
 
 export interface ProposingOptions extends Pick<TurnLoopOptions, 'engine' | 'log' | 'clock'> {
   readonly loop: TurnLoop;

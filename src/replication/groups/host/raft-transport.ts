@@ -1,6 +1,6 @@
-import type { DataDirectory } from '../../raft/configuration.js';
-import type { Message } from '../../raft/message.js';
-import type { BulkSink } from '../snapshots/snapshot-sender.js';
+import type { DataDirectory } from '../../raft/configuration.ts';
+import type { Message } from '../../raft/message.ts';
+import type { BulkSink } from '../snapshots/snapshot-sender.ts';
 
 /**
  * Carries Raft messages to other nodes. Messages may be lost. When `flush` returns, their entries

@@ -1,14 +1,14 @@
-import type { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { ReadState } from '../../raft/ready.js';
-import type { Group } from '../group.js';
-import { Waiters } from '../waiters.js';
-import type { Applying } from './applying.js';
-import type { MemberNodes } from './member-nodes.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import type { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { ReadState } from '../../raft/ready.ts';
+import type { Group } from '../group.ts';
+import { Waiters } from '../waiters.ts';
+import type { Applying } from './applying.ts';
+import type { MemberNodes } from './member-nodes.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
 
 export interface ReadsOptions {
   readonly groups: readonly Group[];

@@ -1,13 +1,13 @@
-import { bugPlanted } from '../../../base/mutations.js';
-import { CairnError } from '../../../base/errors.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { encodeConfiguration } from '../../raft/configuration-codec.js';
-import { NO_CONFIGURATION } from '../../raft/configuration.js';
-import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js';
-import type { Message } from '../../raft/message.js';
-import type { Raft } from '../../raft/raft.js';
-import type { Group } from '../group.js';
-import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { encodeConfiguration } from '../../raft/configuration-codec.ts';
+import { NO_CONFIGURATION } from '../../raft/configuration.ts';
+import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.ts';
+import type { Message } from '../../raft/message.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Group } from '../group.ts';
+import type { TurnLoop, TurnLoopOptions } from './turn-loop.ts';
 
 export interface ReplicaChangesOptions extends Pick<TurnLoopOptions, 'engine' | 'onFatal'> {
   readonly loop: TurnLoop;

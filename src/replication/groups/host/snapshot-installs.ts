@@ -1,16 +1,16 @@
-import { assert } from '../../../base/assert.js';
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-importer.js';
-import { encodeConfiguration } from '../../raft/configuration-codec.js';
-import type { SnapshotMessage, SnapshotMeta } from '../../raft/message.js';
-import type { SnapshotVerdict } from '../../raft/ready.js';
-import type { Group } from '../group.js';
-import type { RevisionClock } from '../revision-clock.js';
-import type { Applying } from './applying.js';
-import type { Persisting, Writing } from './persisting.js';
-import type { TurnSchedule } from './turn-schedule.js';
+import { assert } from '../../../base/assert.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-importer.ts';
+import { encodeConfiguration } from '../../raft/configuration-codec.ts';
+import type { SnapshotMessage, SnapshotMeta } from '../../raft/message.ts';
+import type { SnapshotVerdict } from '../../raft/ready.ts';
+import type { Group } from '../group.ts';
+import type { RevisionClock } from '../revision-clock.ts';
+import type { Applying } from './applying.ts';
+import type { Persisting, Writing } from './persisting.ts';
+import type { TurnSchedule } from './turn-schedule.ts';
 
 interface Install {
   /** Received. The core has not decided yet whether it wants the snapshot. */

@@ -1,15 +1,15 @@
-import { failpoint } from '../../../base/failpoints.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { Raft } from '../../raft/raft.js';
-import type { Group } from '../group.js';
-import type { TableRepairs } from '../recovery/table-repairs.js';
-import { HEALTHY, type ClusterHealth } from '../health/cluster-health.js';
-import type { LatencySampler } from '../health/latency-sampler.js';
-import type { CatchUp } from './catch-up.js';
-import type { Leadership } from './leadership.js';
-import type { LogMonitor } from './log-monitor.js';
-import type { Proposing } from './proposing.js';
-import type { TurnLoop } from './turn-loop.js';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Group } from '../group.ts';
+import type { TableRepairs } from '../recovery/table-repairs.ts';
+import { HEALTHY, type ClusterHealth } from '../health/cluster-health.ts';
+import type { LatencySampler } from '../health/latency-sampler.ts';
+import type { CatchUp } from './catch-up.ts';
+import type { Leadership } from './leadership.ts';
+import type { LogMonitor } from './log-monitor.ts';
+import type { Proposing } from './proposing.ts';
+import type { TurnLoop } from './turn-loop.ts';
 
 /** How often leadership is balanced. 64 groups settle within some seconds. */
 const TICKS_PER_BALANCE = 5;

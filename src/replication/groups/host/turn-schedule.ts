@@ -1,6 +1,6 @@
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Group } from '../group.js';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Group } from '../group.ts';
 
 /**
  * When the engine asks for slower writes, the end of a turn comes this much later. Clients that

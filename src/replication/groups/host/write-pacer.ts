@@ -2,10 +2,10 @@
 // delaying its responses, because clients limit their writes in flight. All writes in flight share the rate equally, so
 // a small write is hardly delayed, and one heavy writer does not make the node reject the writes of all clients.
 
-import { CairnError } from '../../../base/errors.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { EntryDone } from '../group.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { EntryDone } from '../group.ts';
 
 const MAX_DELAY_MS = 500;
 /** Delayed responses leave at multiples of this time, so that they share timers and system calls. */

@@ -10,25 +10,25 @@
 // - An unreadable entry may have been acknowledged, so it never counts as unwritten. The replica gets a *repair bound*,
 //   an upper limit of its last entry, which restricts its votes (rule damaged-is-not-absent).
 
-import { CorruptionError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { LoggedEntry } from '../../../storage/log/entry-reader.js';
-import type { LogRecoverySink } from '../../../storage/log/recovery.js';
-import type { GroupState } from '../../../storage/lsm/version/version-edit.js';
-import { decodeConfiguration } from '../../raft/configuration-codec.js';
-import { initialConfiguration, NO_CONFIGURATION, type Configuration } from '../../raft/configuration.js';
-import { entryBytes, NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../../raft/entry.js';
-import type { ConfigurationAt } from '../../raft/membership.js';
-import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
-import type { TermRun } from '../../raft/raft-log.js';
-import { TRANSACTIONS } from '../../../storage/lsm/row-key.js';
-import { applyWrite, hasNamespace } from '../apply.js';
-import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.js';
-import { MANY_KEYS } from '../rows.js';
-import { partitionOfGroup } from '../group-ids.js';
-import { TailBehindDamage } from './tail-behind-damage.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { LoggedEntry } from '../../../storage/log/entry-reader.ts';
+import type { LogRecoverySink } from '../../../storage/log/recovery.ts';
+import type { GroupState } from '../../../storage/lsm/version/version-edit.ts';
+import { decodeConfiguration } from '../../raft/configuration-codec.ts';
+import { initialConfiguration, NO_CONFIGURATION, type Configuration } from '../../raft/configuration.ts';
+import { entryBytes, NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../../raft/entry.ts';
+import type { ConfigurationAt } from '../../raft/membership.ts';
+import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.ts';
+import type { TermRun } from '../../raft/raft-log.ts';
+import { TRANSACTIONS } from '../../../storage/lsm/row-key.ts';
+import { applyWrite, hasNamespace } from '../apply.ts';
+import { COPIED, COPY_ENDS, kindOfEntry } from '../entry-kinds.ts';
+import { MANY_KEYS } from '../rows.ts';
+import { partitionOfGroup } from '../group-ids.ts';
+import { TailBehindDamage } from './tail-behind-damage.ts';
 
 /**
  * Applied entries up to this size stay in memory for slow followers. Older ones are read from the

@@ -1,6 +1,6 @@
-import { keepJson, readKeptJson, replaceKeptJson, rewriteKeptJson } from '../../../encoding/codec/kept-json.js';
-import type { Disk, SyncDisk } from '../../../ports/disk.js';
-import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
+import { keepJson, readKeptJson, replaceKeptJson, rewriteKeptJson } from '../../../encoding/codec/kept-json.ts';
+import type { Disk, SyncDisk } from '../../../ports/disk.ts';
+import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.ts';
 
 const FILE = 'repairs.json';
 

@@ -2,10 +2,10 @@
 // voters and continue to apply entries. This file tells their cores about the damage, so that intact members lead and
 // serve until the holes are repaired (cluster/table-repair.ts). See raft/README.md, "A member with damaged rows".
 
-import type { Engine } from '../../../storage/engine/engine.js';
-import type { Group } from '../group.js';
-import type { ReplicaChanges } from '../host/replica-changes.js';
-import type { TurnLoop } from '../host/turn-loop.js';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import type { Group } from '../group.ts';
+import type { ReplicaChanges } from '../host/replica-changes.ts';
+import type { TurnLoop } from '../host/turn-loop.ts';
 
 export interface TableRepairsOptions {
   readonly groups: readonly Group[];

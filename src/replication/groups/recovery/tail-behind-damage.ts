@@ -1,4 +1,4 @@
-import { entryBytes, type Entry } from '../../raft/entry.js';
+import { entryBytes, type Entry } from '../../raft/entry.ts';
 
 /** Enough for the entries that other nodes did not have yet when all nodes stopped. */
 const KEPT_BYTES = 1 << 20;

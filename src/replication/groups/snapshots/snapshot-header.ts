@@ -1,10 +1,10 @@
 // The headers of the bulk streams that transfer a snapshot (PEER-PROTOCOL.md). JSON is good enough for one header
 // before megabytes of data. The configuration is in hex, with the same bytes as in the log.
 
-import { CairnError } from '../../../base/errors.js';
-import type { ChunkPosition } from '../../../storage/engine/snapshot/chunk-format.js';
-import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration-codec.js';
-import type { SnapshotMessage } from '../../raft/message.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { ChunkPosition } from '../../../storage/engine/snapshot/chunk-format.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../raft/configuration-codec.ts';
+import type { SnapshotMessage } from '../../raft/message.ts';
 
 /** How long both nodes keep an interrupted transfer. */
 export const RESUME_TIMEOUT_MS = 120_000;

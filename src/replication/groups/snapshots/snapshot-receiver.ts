@@ -1,14 +1,14 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import { ChunkJoiner } from '../../../storage/engine/snapshot/chunk-joiner.js';
-import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-importer.js';
-import { BulkAborted } from '../../peers/refusal.js';
-import type { SnapshotMessage } from '../../raft/message.js';
-import type { Group } from '../group.js';
-import { encodeChunkPosition, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import { ChunkJoiner } from '../../../storage/engine/snapshot/chunk-joiner.ts';
+import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-importer.ts';
+import { BulkAborted } from '../../peers/refusal.ts';
+import type { SnapshotMessage } from '../../raft/message.ts';
+import type { Group } from '../group.ts';
+import { encodeChunkPosition, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.ts';
 
 /** A stream of bytes from another node. */
 export interface BulkSource {

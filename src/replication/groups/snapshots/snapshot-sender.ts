@@ -2,13 +2,13 @@
 // its stream breaks. It asks the receiver for the position after the last chunk that has arrived, rewinds to that
 // position, and sends the rest in a new stream (rule transfers-resume).
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { Backoff } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { ReplicaSnapshot } from '../../../storage/engine/snapshot/replica-snapshot.js';
-import { BulkAborted } from '../../peers/refusal.js';
-import type { SnapshotMessage } from '../../raft/message.js';
-import { decodeChunkPosition, encodeHeader, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { ReplicaSnapshot } from '../../../storage/engine/snapshot/replica-snapshot.ts';
+import { BulkAborted } from '../../peers/refusal.ts';
+import type { SnapshotMessage } from '../../raft/message.ts';
+import { decodeChunkPosition, encodeHeader, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.ts';
 
 /**
  * A stream of bytes to another node. Chunk boundaries are not preserved. Calls reject with `overloaded` if the receiver

@@ -1,13 +1,13 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError } from '../../../base/errors.js';
-import type { ReplicaSnapshot, ReplicaSnapshotRequest } from '../../../storage/engine/snapshot/replica-snapshot.js';
-import type { DataDirectory } from '../../raft/configuration.js';
-import type { MemberId } from '../../raft/entry.js';
-import type { SnapshotMessage } from '../../raft/message.js';
-import type { Group } from '../group.js';
-import { decodeHeader, type SnapshotHeader } from './snapshot-header.js';
-import { SnapshotReceiver, type BulkSource, type SnapshotReceiverOptions } from './snapshot-receiver.js';
-import { SnapshotSender, type BulkSink } from './snapshot-sender.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { ReplicaSnapshot, ReplicaSnapshotRequest } from '../../../storage/engine/snapshot/replica-snapshot.ts';
+import type { DataDirectory } from '../../raft/configuration.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import type { SnapshotMessage } from '../../raft/message.ts';
+import type { Group } from '../group.ts';
+import { decodeHeader, type SnapshotHeader } from './snapshot-header.ts';
+import { SnapshotReceiver, type BulkSource, type SnapshotReceiverOptions } from './snapshot-receiver.ts';
+import { SnapshotSender, type BulkSink } from './snapshot-sender.ts';
 
 export interface SnapshotStreamsOptions extends SnapshotReceiverOptions {
   readonly history: { readonly floor: number };

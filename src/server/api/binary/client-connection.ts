@@ -12,13 +12,13 @@
 // - All connections share `host.reader` and `host.writer`. A connection that has put bytes into the writer must flush
 //   them before another connection runs.
 // - Malformed input closes only this connection (rule bad-input-costs-one-connection).
-import type { Identity } from '../../../database/access/identity.js';
-import type { Allowance } from '../../../database/access/rate-limits.js';
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError, errorOrThrow, SlowClientError } from '../../../base/errors.js';
-import type { LogFields, Logger } from '../../../base/logger.js';
-import { PLUGIN_CLIENT_NAME } from '../../../base/plugin-messages.js';
-import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { Allowance } from '../../../database/access/rate-limits.ts';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError, errorOrThrow, SlowClientError } from '../../../base/errors.ts';
+import type { LogFields, Logger } from '../../../base/logger.ts';
+import { PLUGIN_CLIENT_NAME } from '../../../base/plugin-messages.ts';
+import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.ts';
 import {
   CONNECTION_ID,
   decodeRequest,
@@ -28,39 +28,39 @@ import {
   wire,
   type Request,
   type ResponseFields,
-} from '../../../encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../../encoding/codec/frame.js';
-import { keyLengthProblem } from '../../../database/commands/write-limits.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import { OK, type RequestSeries } from '../../observability/request-metrics.js';
-import type { Caller } from '../../../ports/admission-queue.js';
-import type { Connection } from '../../../ports/network.js';
-import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
-import { DiskRead } from '../../../database/reads/disk-read.js';
-import { ReadConfirmation } from '../../../database/reads/read-confirmation.js';
-import type { ReadOptions } from '../../../database/reads/scan.js';
-import type { Service } from '../../../database/service/service.js';
-import { FOR_KEYS, type AuditedCall } from '../admission.js';
-import { BodyShare } from '../body-share.js';
-import { withinBudget } from '../budgeted-reads.js';
-import { networkOf } from '../client-address.js';
-import { ConnectionUse } from '../cut-off.js';
-import { clippedKey } from '../../observability/audited-writes.js';
-import type { Session } from '../operations/binary-request.js';
-import { operationOf } from '../operations/table.js';
-import { countPartialFailure } from '../partial-failures.js';
-import type { RequestGate } from '../request-gate.js';
-import type { WriterPool } from '../writer-pool.js';
-import { ConnectionOutput, type OutputHost } from './connection-output.js';
-import { ConnectionStreams } from './connection-streams.js';
-import { ConnectionTimeouts } from './connection-timeouts.js';
-import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
-import { HeldGets, type HeldGet } from './held-gets.js';
-import type { PageFrame, ServerPageStream } from './page-stream.js';
-import { ReadFlow } from './read-flow.js';
-import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
-import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.js';
-import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
+} from '../../../encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../../encoding/codec/frame.ts';
+import { keyLengthProblem } from '../../../database/commands/write-limits.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import { OK, type RequestSeries } from '../../observability/request-metrics.ts';
+import type { Caller } from '../../../ports/admission-queue.ts';
+import type { Connection } from '../../../ports/network.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.ts';
+import { DiskRead } from '../../../database/reads/disk-read.ts';
+import { ReadConfirmation } from '../../../database/reads/read-confirmation.ts';
+import type { ReadOptions } from '../../../database/reads/scan.ts';
+import type { Service } from '../../../database/service/service.ts';
+import { FOR_KEYS, type AuditedCall } from '../admission.ts';
+import { BodyShare } from '../body-share.ts';
+import { withinBudget } from '../budgeted-reads.ts';
+import { networkOf } from '../client-address.ts';
+import { ConnectionUse } from '../cut-off.ts';
+import { clippedKey } from '../../observability/audited-writes.ts';
+import type { Session } from '../operations/binary-request.ts';
+import { operationOf } from '../operations/table.ts';
+import { countPartialFailure } from '../partial-failures.ts';
+import type { RequestGate } from '../request-gate.ts';
+import type { WriterPool } from '../writer-pool.ts';
+import { ConnectionOutput, type OutputHost } from './connection-output.ts';
+import { ConnectionStreams } from './connection-streams.ts';
+import { ConnectionTimeouts } from './connection-timeouts.ts';
+import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.ts';
+import { HeldGets, type HeldGet } from './held-gets.ts';
+import type { PageFrame, ServerPageStream } from './page-stream.ts';
+import { ReadFlow } from './read-flow.ts';
+import { RequestsUnderWay, type RequestObservers } from './requests-under-way.ts';
+import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.ts';
+import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.ts';
 
 /** What the connections of one server share. */
 export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObservers {

@@ -1,7 +1,7 @@
-import type { ClusterMap, MapNode } from '../../../replication/cluster/members/cluster-map.js';
-import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.js';
-import type { Group } from '../../../replication/groups/group.js';
-import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
+import type { ClusterMap, MapNode } from '../../../replication/cluster/members/cluster-map.ts';
+import type { LeaderCache } from '../../../replication/cluster/members/leader-cache.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.ts';
 
 export type ClusterMapFields = NonNullable<ResponseFields['clusterMap']>;
 

@@ -2,9 +2,9 @@
 // collected and leave in one write. A client that reads slowly gets backpressure: its connection
 // stops reading requests, and large responses count against the memory budget.
 
-import { errorOrThrow, SlowClientError, type CairnError } from '../../../base/errors.js';
-import { Fifo } from '../../../base/fifo.js';
-import { PooledBuffer } from '../../../base/pooled-buffer.js';
+import { errorOrThrow, SlowClientError, type CairnError } from '../../../base/errors.ts';
+import { Fifo } from '../../../base/fifo.ts';
+import { PooledBuffer } from '../../../base/pooled-buffer.ts';
 import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
@@ -13,25 +13,25 @@ import {
   writeGetAnswerFrame,
   writeProgressFrame,
   writePutAnswerFrame,
-} from '../../../encoding/codec/client-hot-codec.js';
+} from '../../../encoding/codec/client-hot-codec.ts';
 import {
   CONNECTION_ID,
   encodeResponseFrame,
   errorToWire,
   type ResponseFields,
-} from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import type { VersionView } from '../../../encoding/codec/versions.js';
-import { OK } from '../../observability/request-metrics.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Connection } from '../../../ports/network.js';
-import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../../ports/memory-budget.js';
-import { MAX_PAGE_WAIT_MS } from '../../../ports/response-memory.js';
-import type { TcpLimits } from './limits.js';
-import type { PageFrame } from './page-stream.js';
-import type { RequestsUnderWay } from './requests-under-way.js';
-import { answerTooLarge } from './unary-requests.js';
-import { UnsentBytes } from './unsent-bytes.js';
+} from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import type { VersionView } from '../../../encoding/codec/versions.ts';
+import { OK } from '../../observability/request-metrics.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Connection } from '../../../ports/network.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../../ports/memory-budget.ts';
+import { MAX_PAGE_WAIT_MS } from '../../../ports/response-memory.ts';
+import type { TcpLimits } from './limits.ts';
+import type { PageFrame } from './page-stream.ts';
+import type { RequestsUnderWay } from './requests-under-way.ts';
+import { answerTooLarge } from './unary-requests.ts';
+import { UnsentBytes } from './unsent-bytes.ts';
 
 export interface OutputHost {
   readonly limits: TcpLimits;

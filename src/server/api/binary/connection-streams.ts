@@ -4,11 +4,11 @@
 // A stream therefore holds a permit only while it works on pages. Further streams wait in a queue. A scan that has run
 // out of credits is *paused* and returns its permit. A watch needs no permit once it has sent its initial state.
 
-import { CairnError, SlowClientError } from '../../../base/errors.js';
-import { IdMap } from '../../../base/id-map.js';
-import { Semaphore } from '../../../base/semaphore.js';
-import type { TcpLimits } from './limits.js';
-import type { ServerPageStream, StreamScheduler, Workload } from './page-stream.js';
+import { CairnError, SlowClientError } from '../../../base/errors.ts';
+import { IdMap } from '../../../base/id-map.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import type { TcpLimits } from './limits.ts';
+import type { ServerPageStream, StreamScheduler, Workload } from './page-stream.ts';
 
 /** The approximate memory of a queued stream, without its request. */
 const STREAM_BYTES = 1024;

@@ -1,8 +1,8 @@
 // A timer for each request or connection would cost more than a GET. So a connection only counts
 // what it does, and one periodic sweep finds out for how long a counter has stood still.
 
-import type { Connection } from '../../../ports/network.js';
-import type { TcpLimits } from './limits.js';
+import type { Connection } from '../../../ports/network.ts';
+import type { TcpLimits } from './limits.ts';
 
 /** Measures how long something has waited without progress, to the precision of a sweep. */
 class Stall {

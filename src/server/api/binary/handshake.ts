@@ -1,19 +1,19 @@
 // The first request on a connection is a hello. It names the protocol version, the cluster that the
 // client expects and its token. The response tells the client the limits of this node.
 
-import type { Identity } from '../../../database/access/identity.js';
-import { CairnError } from '../../../base/errors.js';
+import type { Identity } from '../../../database/access/identity.ts';
+import { CairnError } from '../../../base/errors.ts';
 import {
   PROTOCOL_MAGIC,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../../encoding/codec/client-protocol.js';
-import type { Connection } from '../../../ports/network.js';
-import type { Service } from '../../../database/service/service.js';
-import { FOR_KEYS } from '../admission.js';
-import type { SessionHost } from '../operations/binary-request.js';
+} from '../../../encoding/codec/client-protocol.ts';
+import type { Connection } from '../../../ports/network.ts';
+import type { Service } from '../../../database/service/service.ts';
+import { FOR_KEYS } from '../admission.ts';
+import type { SessionHost } from '../operations/binary-request.ts';
 
 export interface HandshakeHost extends SessionHost {
   readonly service: Service;

@@ -2,8 +2,8 @@
 // would cost several times as much as the lookup. So a connection keeps the keys of these gets in one buffer, and tries
 // the gets again in one loop, which writes their responses as on a single node.
 
-import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.js';
-import type { BinaryCall } from './requests-under-way.js';
+import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.ts';
+import type { BinaryCall } from './requests-under-way.ts';
 
 const NO_KEYS = new Uint8Array(0);
 const FIRST_BUFFER_BYTES = 256;

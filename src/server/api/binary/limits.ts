@@ -1,5 +1,5 @@
-import { DEFAULT_MAX_FRAME_BYTES } from '../../../encoding/codec/client-protocol.js';
-import { MAX_BATCH_KEYS } from '../../../database/commands/write-limits.js';
+import { DEFAULT_MAX_FRAME_BYTES } from '../../../encoding/codec/client-protocol.ts';
+import { MAX_BATCH_KEYS } from '../../../database/commands/write-limits.ts';
 
 /** Limits of the binary protocol. The defaults suit a node with a few thousand clients. */
 export const DEFAULT_TCP_LIMITS = {

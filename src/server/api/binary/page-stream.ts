@@ -1,6 +1,6 @@
-import { CairnError } from '../../../base/errors.js';
-import type { AdmittedRequest } from '../admission.js';
-import type { WriterPool } from '../writer-pool.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { AdmittedRequest } from '../admission.ts';
+import type { WriterPool } from '../writer-pool.ts';
 
 /** A page that writes its frame into memory of the connection. */
 export interface PageFrame {

@@ -1,29 +1,29 @@
-import { invalidRequest } from '../../../base/errors.js';
-import { copyBytes } from '../../../base/bytes.js';
-import { maxPageFrameBytes, writePageFrame, writePageItem } from '../../../encoding/codec/client-hot-codec.js';
-import type { Request } from '../../../encoding/codec/client-protocol.js';
-import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
-import { MAX_VARINT_BYTES, varintBytes, writeVarint } from '../../../encoding/codec/varint.js';
-import type { ItemView, StoredItem } from '../../../encoding/codec/versions.js';
-import { countItems, giveItem } from '../../../database/reads/scan-items.js';
-import type { Scan, ScanOptions, TakeItem } from '../../../database/reads/scan.js';
-import { shortBound } from '../../../database/reads/user-keys.js';
-import type { Service } from '../../../database/service/service.js';
-import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
+import { invalidRequest } from '../../../base/errors.ts';
+import { copyBytes } from '../../../base/bytes.ts';
+import { maxPageFrameBytes, writePageFrame, writePageItem } from '../../../encoding/codec/client-hot-codec.ts';
+import type { Request } from '../../../encoding/codec/client-protocol.ts';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.ts';
+import { MAX_VARINT_BYTES, varintBytes, writeVarint } from '../../../encoding/codec/varint.ts';
+import type { ItemView, StoredItem } from '../../../encoding/codec/versions.ts';
+import { countItems, giveItem } from '../../../database/reads/scan-items.ts';
+import type { Scan, ScanOptions, TakeItem } from '../../../database/reads/scan.ts';
+import { shortBound } from '../../../database/reads/user-keys.ts';
+import type { Service } from '../../../database/service/service.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.ts';
 import {
   MAX_PAGE_WAIT_MS,
   reserve,
   withResponseMemory,
   type Recipient,
   type ResponseMemory,
-} from '../../../ports/response-memory.js';
-import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
-import { takeWithin } from '../budgeted-reads.js';
-import { projectedScan, requestedFields } from '../projected-reads.js';
-import type { TcpLimits } from './limits.js';
-import { ServerPageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.js';
-import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
+} from '../../../ports/response-memory.ts';
+import { KeyBuffer } from '../../../storage/lsm/key-buffer.ts';
+import { takeWithin } from '../budgeted-reads.ts';
+import { projectedScan, requestedFields } from '../projected-reads.ts';
+import type { TcpLimits } from './limits.ts';
+import { ServerPageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.ts';
+import { checkBounds, readOptionsOf, stalenessField } from './requests.ts';
 
 const TAG_LINES = 0x2a;
 const TAG_LINE_COUNT = 0x30;

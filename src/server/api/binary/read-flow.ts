@@ -1,7 +1,7 @@
 // A connection stops reading requests for two reasons. At a limit, such as a full output, the connection is *paused*:
 // its socket is not read, so TCP slows the client down. When clients have used up their time in a loop turn, the
 // connection is *queued* behind other connections. That wait is short, so by itself it does not pause the socket.
-import type { Connection } from '../../../ports/network.js';
+import type { Connection } from '../../../ports/network.ts';
 
 type State = 'flowing' | 'paused' | 'queued' | 'queuedAndPaused';
 

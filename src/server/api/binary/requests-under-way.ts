@@ -7,12 +7,12 @@
 //   answers it. Otherwise `resume` makes it a waiting request.
 // - *Waiting*: the map has the request under its id. `answered` counts it, and `drop` ends it uncounted. If a client
 //   breaks the protocol and uses one id for two requests at a time, only one of them is counted.
-import { IdMap } from '../../../base/id-map.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import { OK, type RequestSeries } from '../../observability/request-metrics.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
-import { addressOfPeer } from '../client-address.js';
+import { IdMap } from '../../../base/id-map.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import { OK, type RequestSeries } from '../../observability/request-metrics.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Admission, AdmittedRequest, AuditedCall } from '../admission.ts';
+import { addressOfPeer } from '../client-address.ts';
 
 /** What the connections of one server share. */
 export interface RequestObservers {

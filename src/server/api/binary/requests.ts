@@ -1,16 +1,16 @@
-import { copyBytes, equalRanges } from '../../../base/bytes.js';
-import { invalidRequest, type CairnError } from '../../../base/errors.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../base/times.js';
-import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.js';
-import { wire, type ResponseFields, type Request } from '../../../encoding/codec/client-protocol.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { CommandFields } from '../../../database/commands/command-codec.js';
-import type { Command, SessionCall } from '../../../database/commands/command.js';
-import type { ReadOptions } from '../../../database/reads/scan.js';
-import { MAX_BOUND_BYTES } from '../../../database/reads/user-keys.js';
-import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
-import { throwIf } from '../problem.js';
-import type { TcpLimits } from './limits.js';
+import { copyBytes, equalRanges } from '../../../base/bytes.ts';
+import { invalidRequest, type CairnError } from '../../../base/errors.ts';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../base/times.ts';
+import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.ts';
+import { wire, type ResponseFields, type Request } from '../../../encoding/codec/client-protocol.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { CommandFields } from '../../../database/commands/command-codec.ts';
+import type { Command, SessionCall } from '../../../database/commands/command.ts';
+import type { ReadOptions } from '../../../database/reads/scan.ts';
+import { MAX_BOUND_BYTES } from '../../../database/reads/user-keys.ts';
+import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.ts';
+import { throwIf } from '../problem.ts';
+import type { TcpLimits } from './limits.ts';
 
 /** The members of the `oneof` of a Request in proto/client.proto. */
 export type Body = NonNullable<Request['body']>;

@@ -4,9 +4,9 @@
 // So such a request runs as a stream whose only page is the response. The stream provides the permit, cancellation
 // and error handling. The request's work receives the stream as its `Caller`, which tells the work when to stop.
 
-import type { Caller } from '../../../database/reads/scan.js';
-import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import { ServerPageStream, type StreamOwner, type Workload } from './page-stream.js';
+import type { Caller } from '../../../database/reads/scan.ts';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.ts';
+import { ServerPageStream, type StreamOwner, type Workload } from './page-stream.ts';
 
 interface Owner extends StreamOwner {
   answer(response: ResponseFields): void;

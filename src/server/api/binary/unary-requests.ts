@@ -1,23 +1,23 @@
-import type { KeyCalls } from '../../../database/access/guarded-service.js';
-import { copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
-import type { Request, ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { Projection } from '../../../encoding/json/query/projection.js';
-import { answerFields } from '../../../database/commands/command-codec.js';
-import { primaryPartitionOf } from '../../../database/commands/command-table.js';
-import type { Answer, Command, Done, Outcome, Txn } from '../../../database/commands/command.js';
-import { hashKey } from '../../../database/commands/key.js';
-import { plainPut } from '../../../database/commands/put.js';
-import { isReadOnly } from '../../../database/commands/txn.js';
-import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
-import type { Caller, ReadOptions } from '../../../database/reads/scan.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { MemoryShare } from '../../../ports/memory-budget.js';
-import type { Recipient } from '../../../ports/response-memory.js';
-import { isLarge, sendLargeVersion, sendReadOnlyTxn } from '../budgeted-reads.js';
-import { projectedGet } from '../projected-reads.js';
+import type { KeyCalls } from '../../../database/access/guarded-service.ts';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.ts';
+import type { Request, ResponseFields } from '../../../encoding/codec/client-protocol.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { Projection } from '../../../encoding/json/query/projection.ts';
+import { answerFields } from '../../../database/commands/command-codec.ts';
+import { primaryPartitionOf } from '../../../database/commands/command-table.ts';
+import type { Answer, Command, Done, Outcome, Txn } from '../../../database/commands/command.ts';
+import { hashKey } from '../../../database/commands/key.ts';
+import { plainPut } from '../../../database/commands/put.ts';
+import { isReadOnly } from '../../../database/commands/txn.ts';
+import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.ts';
+import type { Caller, ReadOptions } from '../../../database/reads/scan.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { MemoryShare } from '../../../ports/memory-budget.ts';
+import type { Recipient } from '../../../ports/response-memory.ts';
+import { isLarge, sendLargeVersion, sendReadOnlyTxn } from '../budgeted-reads.ts';
+import { projectedGet } from '../projected-reads.ts';
 import {
   clientName,
   idempotent,
@@ -27,7 +27,7 @@ import {
   versionFields,
   type CheckedCommand,
   type CommandChecks,
-} from './requests.js';
+} from './requests.ts';
 
 /** Gets the answers: a client's connection, or the envelope of forwarded requests. */
 export interface AnswerSink extends Caller, Recipient {

@@ -1,10 +1,10 @@
 // The bytes that wait for a client count against the memory budget, which evicts clients that have stalled. However, a
 // socket shows progress only after a whole write. So a long output is passed to the socket in pieces.
 
-import { Fifo } from '../../../base/fifo.js';
-import type { PooledBuffer } from '../../../base/pooled-buffer.js';
-import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
-import type { Connection } from '../../../ports/network.js';
+import { Fifo } from '../../../base/fifo.ts';
+import type { PooledBuffer } from '../../../base/pooled-buffer.ts';
+import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.ts';
+import type { Connection } from '../../../ports/network.ts';
 
 const PLAIN = { maxWholeBytes: 2 << 20, pieceBytes: 1 << 20 };
 /** A TLS socket keeps a buffer of the size of its largest write. A usual page of a range is still written whole. */

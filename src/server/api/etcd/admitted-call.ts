@@ -1,23 +1,23 @@
 // What unary calls and streams share: admission, the encoding of responses, and the record of the outcome.
 
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Identity } from '../../../database/access/identity.js';
-import { etcdError } from '../../../database/commands/etcd/errors.js';
-import type { HasHeader } from '../../../encoding/codec/etcd-messages.js';
-import { encodeEtcdView, type Fields } from '../../../encoding/codec/etcd-protocol.js';
-import type { GrpcCall, GrpcClient, GrpcReceiver, SharedBytes } from '../../../ports/grpc.js';
-import type { MemoryBudget } from '../../../ports/memory-budget.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.js';
-import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
-import type { ConnectionUse } from '../cut-off.js';
-import { asCairnError } from '../problem.js';
-import type { RequestGate } from '../request-gate.js';
-import { noteRequest } from './call-details.js';
-import { grpcFailureOf, type Credential } from './failures.js';
-import type { Method, MethodCaller, MethodHost } from './method.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import { etcdError } from '../../../database/commands/etcd/errors.ts';
+import type { HasHeader } from '../../../encoding/codec/etcd-messages.ts';
+import { encodeEtcdView, type Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import type { GrpcCall, GrpcClient, GrpcReceiver, SharedBytes } from '../../../ports/grpc.ts';
+import type { MemoryBudget } from '../../../ports/memory-budget.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.ts';
+import type { Admission, AdmittedRequest, AuditedCall } from '../admission.ts';
+import type { ConnectionUse } from '../cut-off.ts';
+import { asCairnError } from '../problem.ts';
+import type { RequestGate } from '../request-gate.ts';
+import { noteRequest } from './call-details.ts';
+import { grpcFailureOf, type Credential } from './failures.ts';
+import type { Method, MethodCaller, MethodHost } from './method.ts';
 
 /** What the calls of one server share. The parts of the node are replaced when the node reopens. */
 export interface CallHost extends MethodHost {

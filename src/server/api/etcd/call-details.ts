@@ -1,12 +1,12 @@
 // Tells `RequestDetails` what a call of the etcd port names, and what it has written.
 
-import { CairnError } from '../../../base/errors.js';
-import { userKeyOf } from '../../../database/commands/etcd/layout.js';
-import { hasEtcdChanges } from '../../../database/commands/etcd/response-changes.js';
-import type { TxnRequest, TxnResponse } from '../../../encoding/codec/etcd-messages.js';
-import { clippedKey } from '../../observability/audited-writes.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { Method } from './method.js';
+import { CairnError } from '../../../base/errors.ts';
+import { userKeyOf } from '../../../database/commands/etcd/layout.ts';
+import { hasEtcdChanges } from '../../../database/commands/etcd/response-changes.ts';
+import type { TxnRequest, TxnResponse } from '../../../encoding/codec/etcd-messages.ts';
+import { clippedKey } from '../../observability/audited-writes.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { Method } from './method.ts';
 
 export function noteRequest(details: RequestDetails, method: Method, request: object): void {
   const { key, startKey, endKey } = method.audited?.(request) ?? {};

@@ -1,12 +1,12 @@
 // The methods of the services Lock and Election.
 
-import { campaign, currentLeader, observe, proclaim, resign } from '../../../database/etcd/concurrency/election.js';
-import { lock, unlock } from '../../../database/etcd/concurrency/lock.js';
-import { queueOf } from '../../../database/etcd/concurrency/queue.js';
-import type { LeaderRequest, ResignRequest } from '../../../encoding/codec/etcd-messages.js';
-import type { AuditedCall } from '../admission.js';
-import { keyNames, spanNames } from '../operations/etcd-write.js';
-import { method, type Method } from './method.js';
+import { campaign, currentLeader, observe, proclaim, resign } from '../../../database/etcd/concurrency/election.ts';
+import { lock, unlock } from '../../../database/etcd/concurrency/lock.ts';
+import { queueOf } from '../../../database/etcd/concurrency/queue.ts';
+import type { LeaderRequest, ResignRequest } from '../../../encoding/codec/etcd-messages.ts';
+import type { AuditedCall } from '../admission.ts';
+import { keyNames, spanNames } from '../operations/etcd-write.ts';
+import { method, type Method } from './method.ts';
 
 export const CONCURRENCY_METHODS: Readonly<Record<string, Method>> = {
   '/v3lockpb.Lock/Lock': method({

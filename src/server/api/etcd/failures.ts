@@ -1,9 +1,9 @@
 // Cairn's errors as etcd's gRPC codes and texts. Clients of etcd decide by the code whether to retry, and recognize an
 // error by its exact text. An error that etcd does not have keeps Cairn's text.
 
-import { CairnError, type ErrorCode } from '../../../base/errors.js';
-import { etcdReasonOf, type EtcdReason } from '../../../database/commands/etcd/errors.js';
-import { GRPC_CODES, type GrpcFailure } from '../../../ports/grpc.js';
+import { CairnError, type ErrorCode } from '../../../base/errors.ts';
+import { etcdReasonOf, type EtcdReason } from '../../../database/commands/etcd/errors.ts';
+import { GRPC_CODES, type GrpcFailure } from '../../../ports/grpc.ts';
 
 /** How a call names its user. */
 export type Credential = 'token' | 'certificate' | 'none';

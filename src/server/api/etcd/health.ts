@@ -1,11 +1,11 @@
 // gRPC's health protocol (grpc.health.v1). It reports what `/readyz` reports, without the check `connections`. As in
 // etcd, the only known service is the whole server, whose name is empty.
 
-import { CairnError } from '../../../base/errors.js';
-import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
-import type { Service } from '../../../database/service/service.js';
-import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.ts';
+import type { Service } from '../../../database/service/service.ts';
+import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
 
 type Request = EtcdMessages['HealthCheckRequest'];
 type Response = EtcdMessages['HealthCheckResponse'];

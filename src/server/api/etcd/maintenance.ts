@@ -1,8 +1,8 @@
 // The methods that operate an etcd cluster. In Cairn, these jobs concern all partitions, so `cairn` commands do them.
 
-import { CairnError } from '../../../base/errors.js';
-import { UNKNOWN_KIND } from '../../observability/request-metrics.js';
-import { method, type Method } from './method.js';
+import { CairnError } from '../../../base/errors.ts';
+import { UNKNOWN_KIND } from '../../observability/request-metrics.ts';
+import { method, type Method } from './method.ts';
 
 const CHECK_DATA = 'check the replicas with `cairn cluster status`, and a backup with `cairn backup verify`';
 

@@ -2,16 +2,16 @@
 // port, so the members exchange their addresses, and remember the address of a member that is down.
 
 import { createHash } from 'node:crypto';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { hostName, isAllAddresses } from '../../../base/host-name.js';
-import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
-import type { Service } from '../../../database/service/service.js';
-import type { Member, ResponseHeader, StatusResponse } from '../../../encoding/codec/etcd-messages.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { addressText } from '../../../replication/cluster/members/members.js';
-import type { Membership } from '../../../replication/cluster/members/membership.js';
-import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
-import type { PeerTransport } from '../../../replication/peers/transport.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { hostName, isAllAddresses } from '../../../base/host-name.ts';
+import type { EtcdKeyspace } from '../../../database/etcd/keyspace.ts';
+import type { Service } from '../../../database/service/service.ts';
+import type { Member, ResponseHeader, StatusResponse } from '../../../encoding/codec/etcd-messages.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { addressText } from '../../../replication/cluster/members/members.ts';
+import type { Membership } from '../../../replication/cluster/members/membership.ts';
+import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.ts';
+import type { PeerTransport } from '../../../replication/peers/transport.ts';
 
 export interface EtcdMembersOptions {
   readonly service: Pick<Service, 'nodeId' | 'status'>;

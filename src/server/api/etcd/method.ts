@@ -1,21 +1,21 @@
 // The shape of a method. It deals in decoded messages, and knows nothing about the protocol that carries them.
 
-import type { CairnError } from '../../../base/errors.js';
-import type { Access } from '../../../database/access/access.js';
-import type { Identity } from '../../../database/access/identity.js';
-import type { Etcd } from '../../../database/etcd/etcd.js';
-import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
-import type { Caller } from '../../../database/reads/scan.js';
-import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.js';
-import type { Fields, MessageName } from '../../../encoding/codec/etcd-protocol.js';
-import type { MemoryBudget } from '../../../ports/memory-budget.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { RequestKind } from '../../observability/request-metrics.js';
-import type { AuditedCall, Demand } from '../admission.js';
-import type { AccessCalls, ManagementCalls } from '../operations/management/calls.js';
-import type { HealthSource } from './health.js';
-import type { EtcdMembers } from './members.js';
-import type { WaitingCalls } from './waiting-calls.js';
+import type { CairnError } from '../../../base/errors.ts';
+import type { Access } from '../../../database/access/access.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { Etcd } from '../../../database/etcd/etcd.ts';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.ts';
+import type { Caller } from '../../../database/reads/scan.ts';
+import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.ts';
+import type { Fields, MessageName } from '../../../encoding/codec/etcd-protocol.ts';
+import type { MemoryBudget } from '../../../ports/memory-budget.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { RequestKind } from '../../observability/request-metrics.ts';
+import type { AuditedCall, Demand } from '../admission.ts';
+import type { AccessCalls, ManagementCalls } from '../operations/management/calls.ts';
+import type { HealthSource } from './health.ts';
+import type { EtcdMembers } from './members.ts';
+import type { WaitingCalls } from './waiting-calls.ts';
 
 /** The node, as a method sees it. */
 export interface MethodHost extends HealthSource {

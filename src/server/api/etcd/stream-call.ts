@@ -1,16 +1,16 @@
-import { copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import type { Authenticator } from '../../../database/access/authenticator.js';
-import type { Identity } from '../../../database/access/identity.js';
-import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
-import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
-import { sleep } from '../../../ports/backoff.js';
-import { OK } from '../../observability/request-metrics.js';
-import { countPartialFailure } from '../partial-failures.js';
-import { throwIf } from '../problem.js';
-import { AdmittedCall, type CallHost } from './admitted-call.js';
-import { noteStreamRequest } from './call-details.js';
-import type { StreamMethod } from './method.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { Authenticator } from '../../../database/access/authenticator.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.ts';
+import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { OK } from '../../observability/request-metrics.ts';
+import { countPartialFailure } from '../partial-failures.ts';
+import { throwIf } from '../problem.ts';
+import { AdmittedCall, type CallHost } from './admitted-call.ts';
+import { noteStreamRequest } from './call-details.ts';
+import type { StreamMethod } from './method.ts';
 
 export interface StreamHost extends CallHost {
   readonly access: Pick<Authenticator, 'follow' | 'identify'>;

@@ -1,15 +1,15 @@
 // All methods of the etcd port, by their gRPC paths. Dispatch, rights, rate limits, metrics and the audit log follow
 // from this table.
 
-import { CairnError } from '../../../base/errors.js';
-import { LOGIN_GRACE_MS } from '../../../database/access/auth-config.js';
-import { writeWithinBudget } from '../../../database/etcd/write-responses.js';
-import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnKeys, txnNames } from '../operations/etcd-write.js';
-import { CONCURRENCY_METHODS } from './concurrency.js';
-import { AUTH_METHODS } from './auth/auth-methods.js';
-import { checkHealth, watchHealth } from './health.js';
-import { MAINTENANCE_METHODS } from './maintenance.js';
-import { method, type Method } from './method.js';
+import { CairnError } from '../../../base/errors.ts';
+import { LOGIN_GRACE_MS } from '../../../database/access/auth-config.ts';
+import { writeWithinBudget } from '../../../database/etcd/write-responses.ts';
+import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnKeys, txnNames } from '../operations/etcd-write.ts';
+import { CONCURRENCY_METHODS } from './concurrency.ts';
+import { AUTH_METHODS } from './auth/auth-methods.ts';
+import { checkHealth, watchHealth } from './health.ts';
+import { MAINTENANCE_METHODS } from './maintenance.ts';
+import { method, type Method } from './method.ts';
 
 const ACTIVATE_ALARM = 1;
 

@@ -1,14 +1,14 @@
-import { CairnError } from '../../../base/errors.js';
-import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
-import { MAX_GRPC_MEMORY_WAIT_MS } from '../../../ports/grpc.js';
-import type { MemoryShare } from '../../../ports/memory-budget.js';
-import { OK } from '../../observability/request-metrics.js';
-import type { OpenRequests } from '../open-requests.js';
-import { throwIf } from '../problem.js';
-import { interrupted } from '../request-gate.js';
-import { AdmittedCall, type CallHost } from './admitted-call.js';
-import { observedWrite } from './call-details.js';
-import type { UnaryMethod } from './method.js';
+import { CairnError } from '../../../base/errors.ts';
+import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.ts';
+import { MAX_GRPC_MEMORY_WAIT_MS } from '../../../ports/grpc.ts';
+import type { MemoryShare } from '../../../ports/memory-budget.ts';
+import { OK } from '../../observability/request-metrics.ts';
+import type { OpenRequests } from '../open-requests.ts';
+import { throwIf } from '../problem.ts';
+import { interrupted } from '../request-gate.ts';
+import { AdmittedCall, type CallHost } from './admitted-call.ts';
+import { observedWrite } from './call-details.ts';
+import type { UnaryMethod } from './method.ts';
 
 /** The memory of a running call beside its request. It bounds the calls that still run after they were cancelled. */
 const CALL_BYTES = 4 << 10;

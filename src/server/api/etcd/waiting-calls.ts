@@ -2,20 +2,20 @@
 // and they end when the node stops or their user becomes invalid. They have limits of their own, because waiters must
 // not use up the memory that Unlock needs.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { userKeyOf } from '../../../database/commands/etcd/layout.js';
-import type { Identity } from '../../../database/access/identity.js';
-import { Waiter } from '../../../database/etcd/concurrency/waiter.js';
-import type { Etcd } from '../../../database/etcd/etcd.js';
-import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
-import type { Fields } from '../../../encoding/codec/etcd-protocol.js';
-import { succeedsWithin } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { QueuePool, QueueQuota } from '../../../ports/queue-pool.js';
-import { clippedKey, type AuditedWrites } from '../../observability/audited-writes.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import { asCairnError } from '../problem.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { userKeyOf } from '../../../database/commands/etcd/layout.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import { Waiter } from '../../../database/etcd/concurrency/waiter.ts';
+import type { Etcd } from '../../../database/etcd/etcd.ts';
+import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.ts';
+import type { Fields } from '../../../encoding/codec/etcd-protocol.ts';
+import { succeedsWithin } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { QueuePool, QueueQuota } from '../../../ports/queue-pool.ts';
+import { clippedKey, type AuditedWrites } from '../../observability/audited-writes.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import { asCairnError } from '../problem.ts';
 
 /** This is below the limit on a connection's calls, so that the owner's Unlock can always pass a proxy's waiters. */
 export const MAX_WAITING_CALLS = 8000;

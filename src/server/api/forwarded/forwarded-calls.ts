@@ -4,37 +4,37 @@
 // `not_leader`, and the first node tries again. So calls cannot circle, and one node knows whether
 // a write may have taken effect.
 
-import type { Authenticator } from '../../../database/access/authenticator.js';
-import { GuardedCalls, type UserRights } from '../../../database/access/guarded-service.js';
-import { Stranger } from '../../../database/access/stranger.js';
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { principalOf, userField, type Principal } from '../../../base/principal.js';
+import type { Authenticator } from '../../../database/access/authenticator.ts';
+import { GuardedCalls, type UserRights } from '../../../database/access/guarded-service.ts';
+import { Stranger } from '../../../database/access/stranger.ts';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { principalOf, userField, type Principal } from '../../../base/principal.ts';
 import {
   HotRequestReader,
   MAX_PUT_ANSWER_FRAME_BYTES,
   writePutAnswerFrame,
-} from '../../../encoding/codec/client-hot-codec.js';
+} from '../../../encoding/codec/client-hot-codec.ts';
 import {
   decodeRequest,
   encodeResponseFrame,
   errorToWire,
   type Request,
   type ResponseFields,
-} from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { MemoryBudget, MemoryShare } from '../../../ports/memory-budget.js';
-import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
-import type { ReadOptions } from '../../../database/reads/scan.js';
-import { admitForwarded, forwardedStrangerRefusal } from '../admission.js';
-import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
-import type { CommandChecks, Body } from '../binary/requests.js';
-import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.js';
-import type { BinaryRequest } from '../operations/binary-request.js';
-import { operationOf } from '../operations/table.js';
-import { NeverForwards, type NeverForwardsOptions } from './never-forwards.js';
+} from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { MemoryBudget, MemoryShare } from '../../../ports/memory-budget.ts';
+import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.ts';
+import type { ReadOptions } from '../../../database/reads/scan.ts';
+import { admitForwarded, forwardedStrangerRefusal } from '../admission.ts';
+import { DEFAULT_TCP_LIMITS } from '../binary/limits.ts';
+import type { CommandChecks, Body } from '../binary/requests.ts';
+import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.ts';
+import type { BinaryRequest } from '../operations/binary-request.ts';
+import { operationOf } from '../operations/table.ts';
+import { NeverForwards, type NeverForwardsOptions } from './never-forwards.ts';
 
 export interface ForwardedCallsOptions extends NeverForwardsOptions {
   /** Default: rights are not checked. */

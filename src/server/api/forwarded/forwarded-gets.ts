@@ -2,13 +2,13 @@
 // checks the quorum itself, so this node only reports its terms, and reads the keys that it leads. A get that fails for
 // any reason is declined. The other node then forwards that get on its own, and receives the error.
 
-import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Authenticator } from '../../../database/access/authenticator.js';
-import { hashKey, type Key } from '../../../database/commands/key.js';
-import { keyLengthProblem } from '../../../database/commands/write-limits.js';
-import type { RoutedGet } from '../../../database/reads/local-gets.js';
-import type { Reads } from '../../../database/reads/open-reads.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Authenticator } from '../../../database/access/authenticator.ts';
+import { hashKey, type Key } from '../../../database/commands/key.ts';
+import { keyLengthProblem } from '../../../database/commands/write-limits.ts';
+import type { RoutedGet } from '../../../database/reads/local-gets.ts';
+import type { Reads } from '../../../database/reads/open-reads.ts';
 import {
   DECLINED,
   type FollowerTerm,
@@ -16,16 +16,16 @@ import {
   type GetsRequest,
   type GetsResponse,
   type LeaderResult,
-} from '../../../database/reads/quorum-reads/gets-rpc.js';
-import { MAX_GETS } from '../../../database/reads/quorum-reads/remote-gets.js';
-import type { ReadConfirmation } from '../../../database/reads/read-confirmation.js';
-import { VersionCopies } from '../../../database/reads/record-view.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { MemoryBudget } from '../../../ports/memory-budget.js';
-import { ResponseMemory } from '../../../ports/response-memory.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import { NO_MEMBER } from '../../../replication/raft/entry.js';
-import { admitForwarded } from '../admission.js';
+} from '../../../database/reads/quorum-reads/gets-rpc.ts';
+import { MAX_GETS } from '../../../database/reads/quorum-reads/remote-gets.ts';
+import type { ReadConfirmation } from '../../../database/reads/read-confirmation.ts';
+import { VersionCopies } from '../../../database/reads/record-view.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { MemoryBudget } from '../../../ports/memory-budget.ts';
+import { ResponseMemory } from '../../../ports/response-memory.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import { NO_MEMBER } from '../../../replication/raft/entry.ts';
+import { admitForwarded } from '../admission.ts';
 
 /** When the values of a response have reached this size, or the memory budget is full, its other gets are declined. */
 const MAX_VALUES_BYTES = 4 << 20;

@@ -6,36 +6,36 @@
 // A failure is the error of the request `Mirror` itself, so that metrics and the audit log show it. `unauthenticated`
 // there always means the mirror's token.
 
-import { GuardedCalls } from '../../../database/access/guarded-service.js';
-import type { Identity } from '../../../database/access/identity.js';
-import { copyBytes } from '../../../base/bytes.js';
-import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
-import { principalOf } from '../../../base/principal.js';
+import { GuardedCalls } from '../../../database/access/guarded-service.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import { copyBytes } from '../../../base/bytes.ts';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { principalOf } from '../../../base/principal.ts';
 import {
   decodeRequest,
   encodeResponseFrame,
   type Request,
   type ResponseFields,
-} from '../../../encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { COMMANDS } from '../../../database/commands/command-table.js';
-import type { Command, Done } from '../../../database/commands/command.js';
-import { ofUnknownClient } from '../../../streams/mirror/forwarding.js';
-import type { Service } from '../../../database/service/service.js';
-import type { MemoryShare } from '../../../ports/memory-budget.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { AuditedCall } from '../admission.js';
-import type { Body, FieldsOf } from '../binary/requests.js';
-import { UnaryRequests, type AnswerSink, type CallKind } from '../binary/unary-requests.js';
-import { BATCH } from '../operations/batch.js';
-import type { BinaryRequest, Session } from '../operations/binary-request.js';
-import { DELETE } from '../operations/delete.js';
-import { ETCD_WRITE } from '../operations/etcd-write.js';
-import { PATCH } from '../operations/patch.js';
-import { PUT } from '../operations/put.js';
-import { DELETE_UNCHANGED } from '../operations/range-delete.js';
-import { TXN } from '../operations/txn.js';
-import { throwIf } from '../problem.js';
+} from '../../../encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.ts';
+import { COMMANDS } from '../../../database/commands/command-table.ts';
+import type { Command, Done } from '../../../database/commands/command.ts';
+import { ofUnknownClient } from '../../../streams/mirror/forwarding.ts';
+import type { Service } from '../../../database/service/service.ts';
+import type { MemoryShare } from '../../../ports/memory-budget.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { AuditedCall } from '../admission.ts';
+import type { Body, FieldsOf } from '../binary/requests.ts';
+import { UnaryRequests, type AnswerSink, type CallKind } from '../binary/unary-requests.ts';
+import { BATCH } from '../operations/batch.ts';
+import type { BinaryRequest, Session } from '../operations/binary-request.ts';
+import { DELETE } from '../operations/delete.ts';
+import { ETCD_WRITE } from '../operations/etcd-write.ts';
+import { PATCH } from '../operations/patch.ts';
+import { PUT } from '../operations/put.ts';
+import { DELETE_UNCHANGED } from '../operations/range-delete.ts';
+import { TXN } from '../operations/txn.ts';
+import { throwIf } from '../problem.ts';
 
 /** The table of operations has `Mirror` itself, so it can't be imported here. */
 const WRITES: Readonly<Record<Command['kind'], BinaryRequest<Body>>> = {

@@ -1,16 +1,16 @@
-import { CairnError } from '../../../base/errors.js';
-import type { Clock } from '../../../ports/clock.js';
-import { writeParts } from '../../../database/commands/batch.js';
-import type { Batch, Command, Done, Outcome } from '../../../database/commands/command.js';
-import { unknownOutcome } from '../../../database/service/routing/routed-call.js';
-import { primaryPartitionOf } from '../../../database/commands/command-table.js';
-import type { Key } from '../../../database/commands/key.js';
-import { isAcrossPartitions } from '../../../database/commands/txn.js';
-import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import type { LocalService } from '../../../database/service/service.js';
-import type { MultiGetResult, ReadOptions, VersionsOptions, VersionsPage } from '../../../database/reads/scan.js';
-import type { KeyCalls } from '../../../database/access/guarded-service.js';
-import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { writeParts } from '../../../database/commands/batch.ts';
+import type { Batch, Command, Done, Outcome } from '../../../database/commands/command.ts';
+import { unknownOutcome } from '../../../database/service/routing/routed-call.ts';
+import { primaryPartitionOf } from '../../../database/commands/command-table.ts';
+import type { Key } from '../../../database/commands/key.ts';
+import { isAcrossPartitions } from '../../../database/commands/txn.ts';
+import type { StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { LocalService } from '../../../database/service/service.ts';
+import type { MultiGetResult, ReadOptions, VersionsOptions, VersionsPage } from '../../../database/reads/scan.ts';
+import type { KeyCalls } from '../../../database/access/guarded-service.ts';
+import type { PartitionMap } from '../../../replication/cluster/partition-map.ts';
 
 export interface NeverForwardsOptions {
   readonly local: LocalService;

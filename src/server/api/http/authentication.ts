@@ -1,7 +1,7 @@
-import { CairnError } from '../../../base/errors.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { isSameHost, type BrowserGuard } from './browser-guard.js';
-import { asBytes, FETCH_SITE, HOST_HEADER, ORIGIN } from './request/request-headers.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { isSameHost, type BrowserGuard } from './browser-guard.ts';
+import { asBytes, FETCH_SITE, HOST_HEADER, ORIGIN } from './request/request-headers.ts';
 
 const AUTHORIZATION = asBytes('authorization');
 const COOKIE = asBytes('cookie');

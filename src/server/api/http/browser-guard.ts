@@ -1,7 +1,7 @@
-import { CairnError } from '../../../base/errors.js';
-import { hostName, isLoopback, isPrivate } from '../../../base/host-name.js';
-import type { HttpRequest, HttpResponse } from '../../../ports/http.js';
-import type { RequestHeaders } from './request/request-headers.js';
+import { CairnError } from '../../../base/errors.ts';
+import { hostName, isLoopback, isPrivate } from '../../../base/host-name.ts';
+import type { HttpRequest, HttpResponse } from '../../../ports/http.ts';
+import type { RequestHeaders } from './request/request-headers.ts';
 
 export interface BrowserGuardOptions {
   /** The address that the server listens on. */

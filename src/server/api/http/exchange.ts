@@ -3,29 +3,29 @@
 // what the answer needs, notices the abort, and counts the request as in flight, so that a graceful
 // shutdown waits for it.
 
-import type { Identity } from '../../../database/access/identity.js';
-import type { Allowance } from '../../../database/access/rate-limits.js';
-import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { Command, Done } from '../../../database/commands/command.js';
-import type { needsWrite } from '../../../database/commands/command-spec.js';
-import { hashKey, type Key } from '../../../database/commands/key.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { RequestSeries } from '../../observability/request-metrics.js';
-import type { BodyHandler, HttpResponse } from '../../../ports/http.js';
-import type { MemoryShare } from '../../../ports/memory-budget.js';
-import type { Service } from '../../../database/service/service.js';
-import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
-import type { AuditedCall, Right } from '../admission.js';
-import { ipAddressText } from '../client-address.js';
-import { countPartialFailure } from '../partial-failures.js';
-import { throwIf } from '../problem.js';
-import { interrupted } from '../request-gate.js';
-import type { HttpContext, RequestStage } from './context.js';
-import type { BodyState } from './request/discard-body.js';
-import type { RequestId } from './request/request-id.js';
-import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
-import type { Caching } from './response/caching.js';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { Allowance } from '../../../database/access/rate-limits.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Command, Done } from '../../../database/commands/command.ts';
+import type { needsWrite } from '../../../database/commands/command-spec.ts';
+import { hashKey, type Key } from '../../../database/commands/key.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { RequestSeries } from '../../observability/request-metrics.ts';
+import type { BodyHandler, HttpResponse } from '../../../ports/http.ts';
+import type { MemoryShare } from '../../../ports/memory-budget.ts';
+import type { Service } from '../../../database/service/service.ts';
+import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.ts';
+import type { AuditedCall, Right } from '../admission.ts';
+import { ipAddressText } from '../client-address.ts';
+import { countPartialFailure } from '../partial-failures.ts';
+import { throwIf } from '../problem.ts';
+import { interrupted } from '../request-gate.ts';
+import type { HttpContext, RequestStage } from './context.ts';
+import type { BodyState } from './request/discard-body.ts';
+import type { RequestId } from './request/request-id.ts';
+import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.ts';
+import type { Caching } from './response/caching.ts';
 
 const HALF_CLOSED = new CairnError('unavailable', 'the client has closed its half of the connection; keep it open');
 

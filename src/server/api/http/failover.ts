@@ -1,9 +1,9 @@
 // How the HTTP ports of a node that is cut off let go of requests and of kept-alive connections (../cut-off.ts).
 
-import { CairnError } from '../../../base/errors.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import type { Random } from '../../../ports/random.js';
-import type { RequestSeries } from '../../observability/request-metrics.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { RequestSeries } from '../../observability/request-metrics.ts';
 
 /** The refusal of a request whose caller has another node. */
 export const TRY_ELSEWHERE = new CairnError('unavailable', 'this node is cut off from its cluster; use another node');

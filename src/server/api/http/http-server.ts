@@ -1,12 +1,12 @@
-import { sleep } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Http, HttpRoute } from '../../../ports/http.js';
-import { consoleRedirect } from '../operations/console-redirect.js';
-import type { DataCalls } from '../operations/data-calls.js';
-import { servedOpenApi } from '../operations/openapi.js';
-import { ALL_OPERATIONS } from '../operations/table.js';
-import { HttpContext, type HttpContextOptions } from './context.js';
-import { Routes } from './routes.js';
+import { sleep } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Http, HttpRoute } from '../../../ports/http.ts';
+import { consoleRedirect } from '../operations/console-redirect.ts';
+import type { DataCalls } from '../operations/data-calls.ts';
+import { servedOpenApi } from '../operations/openapi.ts';
+import { ALL_OPERATIONS } from '../operations/table.ts';
+import { HttpContext, type HttpContextOptions } from './context.ts';
+import { Routes } from './routes.ts';
 
 interface OpenServerOptions {
   readonly host: string;

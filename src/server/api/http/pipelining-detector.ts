@@ -3,9 +3,9 @@
 // notices a real disconnect in a later turn of the event loop. So if the newest request is aborted in the turn in which
 // it arrived, the same read contained a further request.
 
-import type { Logger } from '../../../base/logger.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Http, HttpResponse } from '../../../ports/http.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Http, HttpResponse } from '../../../ports/http.ts';
 
 const WARNING =
   'a connection was closed before its response, probably because the client pipelines requests (as autocannon -p ' +

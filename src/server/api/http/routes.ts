@@ -2,31 +2,31 @@
 // framing, origin, token and rate limit. It then validates the query and the headers against the OpenAPI description of
 // the route, so a handler gets only the parameters that it describes.
 
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { FOREIGN_USER_NAME } from '../../../database/access/auth-config.js';
-import type { Identity } from '../../../database/access/identity.js';
-import type { Allowance } from '../../../database/access/rate-limits.js';
-import type { Service } from '../../../database/service/service.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
-import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.js';
-import { FOR_KEYS, MAX_AUDITED_ID_LENGTH, type Demand, type AuditedCall, type Right } from '../admission.js';
-import { ipAddressText, networkOf } from '../client-address.js';
-import type { DataCalls } from '../operations/data-calls.js';
-import type { Parameter } from '../operations/openapi-parts.js';
-import type { Route } from '../operations/operation.js';
-import { throwIf } from '../problem.js';
-import { tokenOf } from './authentication.js';
-import { allowedHeaders } from './browser-guard.js';
-import type { HttpContext } from './context.js';
-import { Exchange } from './exchange.js';
-import { prefersAnotherNode, resumesInOutage, TRY_ELSEWHERE } from './failover.js';
-import { readBody } from './request/body.js';
-import { CopiedRequest } from './request/copied-request.js';
-import type { BodyState } from './request/discard-body.js';
-import { EMPTY_QUERY, parseUrlQuery, type Query } from './request/query.js';
-import { headerName } from './request/request-headers.js';
-import type { RequestId } from './request/request-id.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { FOREIGN_USER_NAME } from '../../../database/access/auth-config.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { Allowance } from '../../../database/access/rate-limits.ts';
+import type { Service } from '../../../database/service/service.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.ts';
+import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.ts';
+import { FOR_KEYS, MAX_AUDITED_ID_LENGTH, type Demand, type AuditedCall, type Right } from '../admission.ts';
+import { ipAddressText, networkOf } from '../client-address.ts';
+import type { DataCalls } from '../operations/data-calls.ts';
+import type { Parameter } from '../operations/openapi-parts.ts';
+import type { Route } from '../operations/operation.ts';
+import { throwIf } from '../problem.ts';
+import { tokenOf } from './authentication.ts';
+import { allowedHeaders } from './browser-guard.ts';
+import type { HttpContext } from './context.ts';
+import { Exchange } from './exchange.ts';
+import { prefersAnotherNode, resumesInOutage, TRY_ELSEWHERE } from './failover.ts';
+import { readBody } from './request/body.ts';
+import { CopiedRequest } from './request/copied-request.ts';
+import type { BodyState } from './request/discard-body.ts';
+import { EMPTY_QUERY, parseUrlQuery, type Query } from './request/query.ts';
+import { headerName } from './request/request-headers.ts';
+import type { RequestId } from './request/request-id.ts';
 import {
   commonHeaders,
   requestEnded,
@@ -34,8 +34,8 @@ import {
   writeLastAnswer,
   writeProblem,
   type AnswerTarget,
-} from './response/answer.js';
-import { REQUEST_WORK } from './turn-limit.js';
+} from './response/answer.ts';
+import { REQUEST_WORK } from './turn-limit.ts';
 
 const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
 const USUAL_HEADERS =

@@ -2,7 +2,7 @@
 // or tiny chunks faster than the node handles them would thus block the event loop without end, and with it Raft's
 // heartbeats. Only closing the connection stops the reads (rule bad-input-costs-one-connection).
 
-import type { Clock } from '../../../ports/clock.js';
+import type { Clock } from '../../../ports/clock.ts';
 
 /** A request counts as this many units of work. A chunk of a body counts as one unit. */
 export const REQUEST_WORK = 4;

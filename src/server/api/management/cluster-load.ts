@@ -1,10 +1,10 @@
-import type { NodeAnswers } from '../../../base/cluster-json.js';
-import type { LoadCounts, LoadEntry, LoadJson, LoadList } from '../../../base/diagnosis-json.js';
-import { HeavyHitters, type HeavyHitter } from '../../../base/heavy-hitters.js';
-import { namedBytes } from '../../../encoding/codec/items/named-bytes.js';
-import type { NodeLoad } from '../../observability/load-profiler.js';
-import { byList, heaviest } from '../../observability/load-tables.js';
-import type { VisibleNames } from './visible-names.js';
+import type { NodeAnswers } from '../../../base/cluster-json.ts';
+import type { LoadCounts, LoadEntry, LoadJson, LoadList } from '../../../base/diagnosis-json.ts';
+import { HeavyHitters, type HeavyHitter } from '../../../base/heavy-hitters.ts';
+import { namedBytes } from '../../../encoding/codec/items/named-bytes.ts';
+import type { NodeLoad } from '../../observability/load-profiler.ts';
+import { byList, heaviest } from '../../observability/load-tables.ts';
+import type { VisibleNames } from './visible-names.ts';
 
 /** Adds up the loads of the nodes. Each list has the first `limit` names by each measure. */
 export function clusterLoad(

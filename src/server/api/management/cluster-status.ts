@@ -1,4 +1,4 @@
-import { offsetMsAt } from '../../../base/clock-steps.js';
+import { offsetMsAt } from '../../../base/clock-steps.ts';
 import type {
   ClusterStatus,
   MembersStatus,
@@ -6,15 +6,15 @@ import type {
   ZoneStatus,
   NodeAnswers,
   NodeStatuses,
-} from '../../../base/cluster-json.js';
-import { CairnError } from '../../../base/errors.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { withRoundTripsOf } from '../../../replication/cluster/zones/zone-status.js';
-import { jsonCodec, NOTHING, type Rpc } from '../../../replication/peers/rpc.js';
-import type { TokensInUse } from '../../../database/access/tokens-in-use.js';
-import type { NodeStatus } from '../../../database/service/service.js';
-import type { Splits } from '../../../database/splits/splits.js';
-import { encryptionProgress, usesEncryption } from './encryption-progress.js';
+} from '../../../base/cluster-json.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { withRoundTripsOf } from '../../../replication/cluster/zones/zone-status.ts';
+import { jsonCodec, NOTHING, type Rpc } from '../../../replication/peers/rpc.ts';
+import type { TokensInUse } from '../../../database/access/tokens-in-use.ts';
+import type { NodeStatus } from '../../../database/service/service.ts';
+import type { Splits } from '../../../database/splits/splits.ts';
+import { encryptionProgress, usesEncryption } from './encryption-progress.ts';
 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
 export const ANSWER_MS = 1000;

@@ -3,10 +3,10 @@
  * what the operator may do next. A key that is deleted too early loses data. So the work counts as
  * finished only when every node has said so itself.
  */
-import type { EncryptionProgress } from '../../../base/cluster-json.js';
-import { keyIdText, PLAIN } from '../../../base/key-id.js';
-import type { EncryptionStatus } from '../../../base/encryption-status.js';
-import { plainByDefault } from '../../../streams/backup/backup-keys.js';
+import type { EncryptionProgress } from '../../../base/cluster-json.ts';
+import { keyIdText, PLAIN } from '../../../base/key-id.ts';
+import type { EncryptionStatus } from '../../../base/encryption-status.ts';
+import { plainByDefault } from '../../../streams/backup/backup-keys.ts';
 
 export interface NodeEncryption {
   readonly id: string;

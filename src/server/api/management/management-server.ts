@@ -1,9 +1,9 @@
-import { HttpContext } from '../http/context.js';
-import { openServer, type HttpServerOptions, type SwitchedServer } from '../http/http-server.js';
-import { Routes } from '../http/routes.js';
-import type { ManagementCalls } from '../operations/management/calls.js';
-import { servedOpenApi } from '../operations/openapi.js';
-import { ALL_OPERATIONS } from '../operations/table.js';
+import { HttpContext } from '../http/context.ts';
+import { openServer, type HttpServerOptions, type SwitchedServer } from '../http/http-server.ts';
+import { Routes } from '../http/routes.ts';
+import type { ManagementCalls } from '../operations/management/calls.ts';
+import { servedOpenApi } from '../operations/openapi.ts';
+import { ALL_OPERATIONS } from '../operations/table.ts';
 
 export type ManagementServerOptions = Omit<HttpServerOptions, 'access' | 'logins'> &
   Omit<ManagementCalls, 'logins' | 'portName' | 'openapi'>;

@@ -1,7 +1,7 @@
-import type { MemberEntry, MembersStatus, NodeMoves } from '../../../base/cluster-json.js';
-import type { ClusterMap } from '../../../replication/cluster/members/cluster-map.js';
-import { addressText } from '../../../replication/cluster/members/members.js';
-import type { Membership } from '../../../replication/cluster/members/membership.js';
+import type { MemberEntry, MembersStatus, NodeMoves } from '../../../base/cluster-json.ts';
+import type { ClusterMap } from '../../../replication/cluster/members/cluster-map.ts';
+import { addressText } from '../../../replication/cluster/members/members.ts';
+import type { Membership } from '../../../replication/cluster/members/membership.ts';
 
 /** The part of `Membership` that the management port uses. */
 export type Members = Pick<Membership, 'request' | 'lead' | 'acceptCopies' | 'map' | 'moves' | 'redundancy' | 'zones'>;

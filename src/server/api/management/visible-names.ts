@@ -1,11 +1,11 @@
 // The right `metrics` shows how a cluster is used, but not by whom or for which keys. A key or a prefix is shown only to
 // administrators and to users who may read it. A user name is shown only to administrators and to that user.
 
-import type { SlowRequestJson } from '../../../base/diagnosis-json.js';
-import { successorOfPrefix } from '../../../base/key-ranges.js';
-import type { Identity } from '../../../database/access/identity.js';
-import { bytesNamed } from '../../../encoding/codec/items/named-bytes.js';
-import type { Admission } from '../admission.js';
+import type { SlowRequestJson } from '../../../base/diagnosis-json.ts';
+import { successorOfPrefix } from '../../../base/key-ranges.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import { bytesNamed } from '../../../encoding/codec/items/named-bytes.ts';
+import type { Admission } from '../admission.ts';
 
 /** Create it after the last wait of a request, so that it has the current rights. */
 export class VisibleNames {

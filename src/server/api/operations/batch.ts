@@ -1,22 +1,22 @@
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import type { BatchOperation, Command, Outcome } from '../../../database/commands/command.js';
-import { hashKey, type Key } from '../../../database/commands/key.js';
-import { putOf } from '../../../database/commands/put.js';
-import { tooManyKeys } from '../../../database/commands/write-limits.js';
-import { Literal, type ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { NO_BYTES, type CheckedCommand, type CommandChecks, type FieldsOf } from '../binary/requests.js';
-import type { Exchange } from '../http/exchange.js';
-import { readDeletes, readPuts, keyText, requireEachOnce, type BatchBody } from '../http/request/batch-body.js';
-import { batchHint } from '../http/request/batch-hint.js';
-import { receiveJson } from '../http/request/body.js';
-import { errorText } from '../http/request/key-list.js';
-import { clip } from '../http/request/key.js';
-import { booleanParameter, type Query } from '../http/request/query.js';
-import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
-import { prefixed, statusOf } from '../problem.js';
-import { commandRequest, NO_NAMES } from './binary-request.js';
-import { deleteProblem } from './delete.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import type { BatchOperation, Command, Outcome } from '../../../database/commands/command.ts';
+import { hashKey, type Key } from '../../../database/commands/key.ts';
+import { putOf } from '../../../database/commands/put.ts';
+import { tooManyKeys } from '../../../database/commands/write-limits.ts';
+import { Literal, type ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { NO_BYTES, type CheckedCommand, type CommandChecks, type FieldsOf } from '../binary/requests.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { readDeletes, readPuts, keyText, requireEachOnce, type BatchBody } from '../http/request/batch-body.ts';
+import { batchHint } from '../http/request/batch-hint.ts';
+import { receiveJson } from '../http/request/body.ts';
+import { errorText } from '../http/request/key-list.ts';
+import { clip } from '../http/request/key.ts';
+import { booleanParameter, type Query } from '../http/request/query.ts';
+import { writeProblem, type AnswerTarget } from '../http/response/answer.ts';
+import { prefixed, statusOf } from '../problem.ts';
+import { commandRequest, NO_NAMES } from './binary-request.ts';
+import { deleteProblem } from './delete.ts';
 import {
   boolean,
   IDEMPOTENCY_KEY,
@@ -33,9 +33,9 @@ import {
   string,
   WRITE_PROBLEMS,
   type Schema,
-} from './openapi-parts.js';
-import type { HttpOperation, Operation } from './operation.js';
-import { putProblem } from './put.js';
+} from './openapi-parts.ts';
+import type { HttpOperation, Operation } from './operation.ts';
+import { putProblem } from './put.ts';
 
 const QUOTE = new Literal('"');
 const NAME_END = new Literal('":');

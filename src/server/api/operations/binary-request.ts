@@ -1,27 +1,27 @@
 // The half of an operation that the binary protocol and forwarding use, with its common forms.
 
-import type { Identity } from '../../../database/access/identity.js';
-import type { Allowance } from '../../../database/access/rate-limits.js';
-import { CairnError } from '../../../base/errors.js';
-import type { LogFields } from '../../../base/logger.js';
-import type { Request } from '../../../encoding/codec/client-protocol.js';
-import type { Command } from '../../../database/commands/command.js';
-import { clippedKey } from '../../observability/audited-writes.js';
-import type { RequestDetails } from '../../observability/request-details.js';
-import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Random } from '../../../ports/random.js';
-import type { Source } from '../../../streams/mirror/source.js';
-import type { Service } from '../../../database/service/service.js';
-import type { Admission, AuditedCall } from '../admission.js';
-import type { ClusterMapFields } from '../binary/cluster-map-answer.js';
-import type { TcpLimits } from '../binary/limits.js';
-import type { ServerPageStream } from '../binary/page-stream.js';
-import type { RangeOwner } from '../binary/range-stream.js';
-import type { CheckedCommand, CommandChecks, Body, FieldsOf } from '../binary/requests.js';
-import type { AnswerSink } from '../binary/unary-requests.js';
-import type { WatchOwner } from '../binary/watch-stream.js';
-import type { CatalogCalls } from './data-calls.js';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { Allowance } from '../../../database/access/rate-limits.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { LogFields } from '../../../base/logger.ts';
+import type { Request } from '../../../encoding/codec/client-protocol.ts';
+import type { Command } from '../../../database/commands/command.ts';
+import { clippedKey } from '../../observability/audited-writes.ts';
+import type { RequestDetails } from '../../observability/request-details.ts';
+import type { EtcdKeyspace } from '../../../database/etcd/keyspace.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { Source } from '../../../streams/mirror/source.ts';
+import type { Service } from '../../../database/service/service.ts';
+import type { Admission, AuditedCall } from '../admission.ts';
+import type { ClusterMapFields } from '../binary/cluster-map-answer.ts';
+import type { TcpLimits } from '../binary/limits.ts';
+import type { ServerPageStream } from '../binary/page-stream.ts';
+import type { RangeOwner } from '../binary/range-stream.ts';
+import type { CheckedCommand, CommandChecks, Body, FieldsOf } from '../binary/requests.ts';
+import type { AnswerSink } from '../binary/unary-requests.ts';
+import type { WatchOwner } from '../binary/watch-stream.ts';
+import type { CatalogCalls } from './data-calls.ts';
 
 interface Accounting<B extends Body> {
   /** The name in metrics and logs, if it differs from that of HTTP. */

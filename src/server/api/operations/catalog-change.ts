@@ -2,8 +2,8 @@
 // connected to a mirror. A declaration that changes nothing therefore succeeds for every user who may see the definition.
 // That path only reads the definitions, so it cannot undo a concurrent change.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Identity } from '../../../database/access/identity.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Identity } from '../../../database/access/identity.ts';
 
 /**
  * Calls `change` for an administrator of a source cluster, and otherwise `findIdentical`. The error is the same for a

@@ -1,13 +1,13 @@
 // The binary half of the operations on indexes and schemas. Their responses carry the JSON of the HTTP API.
 
-import { CairnError, invalidRequest } from '../../../base/errors.js';
-import type { LogFields } from '../../../base/logger.js';
-import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
-import { wire } from '../../../encoding/codec/client-protocol.js';
-import type { FieldsOf } from '../binary/requests.js';
-import { throwIf } from '../problem.js';
-import { answerFailure, type BinaryRequest, type Session } from './binary-request.js';
-import type { CatalogCalls } from './data-calls.js';
+import { CairnError, invalidRequest } from '../../../base/errors.ts';
+import type { LogFields } from '../../../base/logger.ts';
+import type { CatalogFence } from '../../../database/schemas/catalog-fence.ts';
+import { wire } from '../../../encoding/codec/client-protocol.ts';
+import type { FieldsOf } from '../binary/requests.ts';
+import { throwIf } from '../problem.ts';
+import { answerFailure, type BinaryRequest, type Session } from './binary-request.ts';
+import type { CatalogCalls } from './data-calls.ts';
 
 export type CatalogAction = 'list' | 'get' | 'set' | 'delete';
 

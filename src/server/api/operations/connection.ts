@@ -1,11 +1,11 @@
 // The requests of the binary protocol that are about the connection, and not about keys.
 
-import { CairnError } from '../../../base/errors.js';
-import { ALL_KEYS } from '../../../base/key-ranges.js';
-import type { RequestKind } from '../../observability/request-metrics.js';
-import type { Body } from '../binary/requests.js';
-import { NO_NAMES, type Session, type Handler } from './binary-request.js';
-import type { Operation } from './operation.js';
+import { CairnError } from '../../../base/errors.ts';
+import { ALL_KEYS } from '../../../base/key-ranges.ts';
+import type { RequestKind } from '../../observability/request-metrics.ts';
+import type { Body } from '../binary/requests.ts';
+import { NO_NAMES, type Session, type Handler } from './binary-request.ts';
+import type { Operation } from './operation.ts';
 
 /** `binary/handshake.ts` answers the first hello of a connection. */
 export const HELLO = connectionOperation<'hello'>({ label: 'hello', traffic: 'other' }, (session, { id }) =>

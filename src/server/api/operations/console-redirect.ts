@@ -2,9 +2,9 @@
 // browser if the console has the same host, and no port mapping is visible. Otherwise a redirect could fail, or open
 // the console of another cluster, so the node responds with directions.
 
-import { hostName, isAllAddresses } from '../../../base/host-name.js';
-import { writeAnswer } from '../http/response/answer.js';
-import type { HttpOperation } from './operation.js';
+import { hostName, isAllAddresses } from '../../../base/host-name.ts';
+import { writeAnswer } from '../http/response/answer.ts';
+import type { HttpOperation } from './operation.ts';
 
 const HEADERS = 'text/plain; charset=utf-8';
 

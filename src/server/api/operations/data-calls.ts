@@ -1,10 +1,10 @@
-import { CairnError } from '../../../base/errors.js';
-import type { AnswerMessage, CallMessage } from '../../../base/plugin-messages.js';
-import type { Logins } from '../../../database/access/logins.js';
-import type { Indexes } from '../../../database/indexes/indexes.js';
-import type { Schemas } from '../../../database/schemas/schemas.js';
-import type { PluginStatus } from '../../../ports/plugins.js';
-import type { Schema } from './openapi-parts.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { AnswerMessage, CallMessage } from '../../../base/plugin-messages.ts';
+import type { Logins } from '../../../database/access/logins.ts';
+import type { Indexes } from '../../../database/indexes/indexes.ts';
+import type { Schemas } from '../../../database/schemas/schemas.ts';
+import type { PluginStatus } from '../../../ports/plugins.ts';
+import type { Schema } from './openapi-parts.ts';
 
 export type HttpPortName = 'http' | 'management';
 

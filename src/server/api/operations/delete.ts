@@ -1,15 +1,15 @@
-import { CairnError } from '../../../base/errors.js';
-import { conditionOf } from '../../../database/commands/condition.js';
-import { hashKey } from '../../../database/commands/key.js';
-import { keyLengthProblem } from '../../../database/commands/write-limits.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { conditionProblem, type FieldsOf } from '../binary/requests.js';
-import { Exchange } from '../http/exchange.js';
-import { writeCondition } from '../http/request/conditions.js';
-import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { throwIf } from '../problem.js';
-import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
+import { CairnError } from '../../../base/errors.ts';
+import { conditionOf } from '../../../database/commands/condition.ts';
+import { hashKey } from '../../../database/commands/key.ts';
+import { keyLengthProblem } from '../../../database/commands/write-limits.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { conditionProblem, type FieldsOf } from '../binary/requests.ts';
+import { Exchange } from '../http/exchange.ts';
+import { writeCondition } from '../http/request/conditions.ts';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { throwIf } from '../problem.ts';
+import { commandRequest, ONE_KEY_REQUEST } from './binary-request.ts';
 import {
   boolean,
   IDEMPOTENCY_KEY,
@@ -21,8 +21,8 @@ import {
   revision,
   string,
   WRITE_PROBLEMS,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
 
 export const DELETE: Operation<'delete'> = {
   label: 'delete',

@@ -1,6 +1,6 @@
-import { startedWithout } from '../../../base/errors.js';
-import { answerFailure, NO_NAMES } from './binary-request.js';
-import type { Operation } from './operation.js';
+import { startedWithout } from '../../../base/errors.ts';
+import { answerFailure, NO_NAMES } from './binary-request.ts';
+import type { Operation } from './operation.ts';
 
 /** Does what `POST /api/v1/etcd/enable` does, for a restore or an import that knows only the client port. */
 export const ENABLE_ETCD: Operation<'enableEtcd'> = {

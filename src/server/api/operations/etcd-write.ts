@@ -1,23 +1,23 @@
 // A write of the etcd API in the binary protocol, as one node forwards it to the leader of the keyspace. A client can
 // send it too, so it is charged and audited like the same write on the etcd port, which shares these functions.
 
-import { errorOrThrow } from '../../../base/errors.js';
-import { etcdPartition } from '../../../base/etcd-keys.js';
-import { isOneKey, NO_LEASE, userKeyOf, userRangeOf } from '../../../database/commands/etcd/layout.js';
-import { accessesOf } from '../../../database/commands/etcd/validate.js';
+import { errorOrThrow } from '../../../base/errors.ts';
+import { etcdPartition } from '../../../base/etcd-keys.ts';
+import { isOneKey, NO_LEASE, userKeyOf, userRangeOf } from '../../../database/commands/etcd/layout.ts';
+import { accessesOf } from '../../../database/commands/etcd/validate.ts';
 import type {
   CompactionRequest,
   EtcdWrite,
   KeySpan,
   LeaseRequest,
   TxnRequest,
-} from '../../../encoding/codec/etcd-messages.js';
-import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
-import { clippedKey } from '../../observability/audited-writes.js';
-import type { AuditedCall } from '../admission.js';
-import { NO_BYTES, type FieldsOf } from '../binary/requests.js';
-import { commandRequest, rangeNames } from './binary-request.js';
-import type { Operation } from './operation.js';
+} from '../../../encoding/codec/etcd-messages.ts';
+import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.ts';
+import { clippedKey } from '../../observability/audited-writes.ts';
+import type { AuditedCall } from '../admission.ts';
+import { NO_BYTES, type FieldsOf } from '../binary/requests.ts';
+import { commandRequest, rangeNames } from './binary-request.ts';
+import type { Operation } from './operation.ts';
 
 type Names = AuditedCall['names'];
 

@@ -1,11 +1,11 @@
-import { invalidRequest } from '../../../base/errors.js';
-import type { GroupsJson } from '../../../base/query-json.js';
-import { validateJson } from '../../../encoding/codec/json-scan.js';
-import { parseAggregate } from '../../../encoding/json/query/parse-request.js';
-import { answerLater } from '../http/exchange.js';
-import { consistencyOf, stalenessHeader, type Query } from '../http/request/query.js';
-import type { RangeRequest } from '../http/request/range-query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
+import { invalidRequest } from '../../../base/errors.ts';
+import type { GroupsJson } from '../../../base/query-json.ts';
+import { validateJson } from '../../../encoding/codec/json-scan.ts';
+import { parseAggregate } from '../../../encoding/json/query/parse-request.ts';
+import { answerLater } from '../http/exchange.ts';
+import { consistencyOf, stalenessHeader, type Query } from '../http/request/query.ts';
+import type { RangeRequest } from '../http/request/range-query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
 
 /** Answers `GET /kv/range?count=true&filter=`, by an aggregate with one group. */
 export function answerFilteredCount(target: AnswerTarget, query: Query, { scan, isStale }: RangeRequest): void {

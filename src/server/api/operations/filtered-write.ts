@@ -1,28 +1,28 @@
 // Patches and deletes by a filter have their own routes and messages.
 
-import { CairnError, invalidRequest } from '../../../base/errors.js';
-import type { FilteredWriteStepJson } from '../../../base/filtered-write-json.js';
-import { covers, prefixRange } from '../../../base/key-ranges.js';
-import type { Identity } from '../../../database/access/identity.js';
-import { FilteredWriteStep, type StepResult } from '../../../database/service/filtered-write.js';
-import type { Match } from '../../../database/service/match-page.js';
-import { newRunId } from '../../../database/service/run-slots.js';
-import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
-import type { Random } from '../../../ports/random.js';
-import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
-import { sessionCallOf, type FieldsOf } from '../binary/requests.js';
-import { SinglePageStream } from '../binary/single-page-stream.js';
-import type { Exchange } from '../http/exchange.js';
-import { receiveJson } from '../http/request/body.js';
+import { CairnError, invalidRequest } from '../../../base/errors.ts';
+import type { FilteredWriteStepJson } from '../../../base/filtered-write-json.ts';
+import { covers, prefixRange } from '../../../base/key-ranges.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import { FilteredWriteStep, type StepResult } from '../../../database/service/filtered-write.ts';
+import type { Match } from '../../../database/service/match-page.ts';
+import { newRunId } from '../../../database/service/run-slots.ts';
+import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.ts';
+import type { Random } from '../../../ports/random.ts';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.ts';
+import { sessionCallOf, type FieldsOf } from '../binary/requests.ts';
+import { SinglePageStream } from '../binary/single-page-stream.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { receiveJson } from '../http/request/body.ts';
 import {
   encodePosition,
   parseFilteredWrite,
   STEP_KEYS,
   type ChangeKind,
   type FilteredWriteRequest,
-} from '../http/request/filtered-write-body.js';
-import { writeProblem } from '../http/response/answer.js';
-import { throwIf } from '../problem.js';
+} from '../http/request/filtered-write-body.ts';
+import { writeProblem } from '../http/response/answer.ts';
+import { throwIf } from '../problem.ts';
 import {
   anyPatch,
   array,
@@ -39,11 +39,11 @@ import {
   string,
   update,
   type Schema,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
-import { SELECTION } from './query-schemas.js';
-import { observedCalls } from '../observed-calls.js';
-import { auditedPrefix, QUERY_PROBLEMS } from './query.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
+import { SELECTION } from './query-schemas.ts';
+import { observedCalls } from '../observed-calls.ts';
+import { auditedPrefix, QUERY_PROBLEMS } from './query.ts';
 
 /** Only a client of this minor version of the protocol sends its updates in the member "patch". */
 const MINOR_WITH_UPDATES_IN_PATCH = 18;

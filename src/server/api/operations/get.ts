@@ -1,14 +1,14 @@
-import { CairnError } from '../../../base/errors.js';
-import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
-import type { Projection } from '../../../encoding/json/query/projection.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { DiskRead } from '../../../database/reads/disk-read.js';
-import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.js';
-import type { ReadOptions } from '../../../database/reads/scan.js';
-import { NO_BYTES, readOptionsOf } from '../binary/requests.js';
-import { isLarge, sendLargeVersion, withinBudget } from '../budgeted-reads.js';
-import { Exchange } from '../http/exchange.js';
-import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
+import { CairnError } from '../../../base/errors.ts';
+import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { Projection } from '../../../encoding/json/query/projection.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { DiskRead } from '../../../database/reads/disk-read.ts';
+import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.ts';
+import type { ReadOptions } from '../../../database/reads/scan.ts';
+import { NO_BYTES, readOptionsOf } from '../binary/requests.ts';
+import { isLarge, sendLargeVersion, withinBudget } from '../budgeted-reads.ts';
+import { Exchange } from '../http/exchange.ts';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.ts';
 import {
   booleanParameter,
   consistencyOf,
@@ -18,12 +18,12 @@ import {
   timestampParameter,
   type Consistency,
   type Query,
-} from '../http/request/query.js';
-import { writeProblem, type AnswerTarget } from '../http/response/answer.js';
-import { NOT_STALE } from '../http/response/revision-head.js';
-import { keyTextOf, writeVersion } from '../http/response/version-answer.js';
-import { fieldsParameter, projectedGet, projectionOf, requestedFields } from '../projected-reads.js';
-import { ONE_KEY_REQUEST } from './binary-request.js';
+} from '../http/request/query.ts';
+import { writeProblem, type AnswerTarget } from '../http/response/answer.ts';
+import { NOT_STALE } from '../http/response/revision-head.ts';
+import { keyTextOf, writeVersion } from '../http/response/version-answer.ts';
+import { fieldsParameter, projectedGet, projectionOf, requestedFields } from '../projected-reads.ts';
+import { ONE_KEY_REQUEST } from './binary-request.ts';
 import {
   array,
   AT,
@@ -43,9 +43,9 @@ import {
   READ_PROBLEMS,
   revision,
   string,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
-import { answerVersions, isVersionsQuery } from './versions.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
+import { answerVersions, isVersionsQuery } from './versions.ts';
 
 const WITH_VERSIONS = parameter(
   'versions',

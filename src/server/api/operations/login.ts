@@ -1,15 +1,15 @@
-import { LOGIN_MS } from '../../../database/access/auth-config.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { ipAddressText, networkOf } from '../client-address.js';
-import { cookieScope, tokenCookie } from '../http/authentication.js';
-import type { Exchange } from '../http/exchange.js';
-import { receiveJson } from '../http/request/body.js';
-import { readMembers, type JsonMembers } from '../http/request/json-members.js';
-import type { Query } from '../http/request/query.js';
-import { writeAnswer, type AnswerTarget } from '../http/response/answer.js';
-import type { DataCalls } from './data-calls.js';
-import { boolean, described, jsonBody, object, problem, string, time } from './openapi-parts.js';
-import type { HttpOperation } from './operation.js';
+import { LOGIN_MS } from '../../../database/access/auth-config.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { ipAddressText, networkOf } from '../client-address.ts';
+import { cookieScope, tokenCookie } from '../http/authentication.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { receiveJson } from '../http/request/body.ts';
+import { readMembers, type JsonMembers } from '../http/request/json-members.ts';
+import type { Query } from '../http/request/query.ts';
+import { writeAnswer, type AnswerTarget } from '../http/response/answer.ts';
+import type { DataCalls } from './data-calls.ts';
+import { boolean, described, jsonBody, object, problem, string, time } from './openapi-parts.ts';
+import type { HttpOperation } from './operation.ts';
 
 const PATH = '/api/v1/auth/login';
 /** Anonymous clients send this body, so it is small. */

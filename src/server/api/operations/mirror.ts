@@ -1,18 +1,18 @@
 // The `Mirror` request of the binary protocol, through which a source serves its mirrors.
 
-import { Allowance, RateLimit } from '../../../database/access/rate-limits.js';
-import { CairnError, startedWithout } from '../../../base/errors.js';
-import { maxMirrorPageFrameBytes, writeMirrorPageFrame } from '../../../encoding/codec/client-hot-codec.js';
-import type { MirrorAnswer, MirrorFields } from '../../../streams/mirror/link.js';
-import { PAGE_KINDS } from '../../../streams/mirror/page-queue.js';
-import type { PageSource } from '../../../streams/mirror/page-source.js';
-import type { MirrorCaller, Source } from '../../../streams/mirror/source.js';
-import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.js';
-import { ServerPageStream } from '../binary/page-stream.js';
-import { checkBounds } from '../binary/requests.js';
-import { MirrorWrite } from '../forwarded/mirror-writes.js';
-import { answerFailure, type Session } from './binary-request.js';
-import type { Operation } from './operation.js';
+import { Allowance, RateLimit } from '../../../database/access/rate-limits.ts';
+import { CairnError, startedWithout } from '../../../base/errors.ts';
+import { maxMirrorPageFrameBytes, writeMirrorPageFrame } from '../../../encoding/codec/client-hot-codec.ts';
+import type { MirrorAnswer, MirrorFields } from '../../../streams/mirror/link.ts';
+import { PAGE_KINDS } from '../../../streams/mirror/page-queue.ts';
+import type { PageSource } from '../../../streams/mirror/page-source.ts';
+import type { MirrorCaller, Source } from '../../../streams/mirror/source.ts';
+import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.ts';
+import { ServerPageStream } from '../binary/page-stream.ts';
+import { checkBounds } from '../binary/requests.ts';
+import { MirrorWrite } from '../forwarded/mirror-writes.ts';
+import { answerFailure, type Session } from './binary-request.ts';
+import type { Operation } from './operation.ts';
 
 /** The stream of each connection, so that a heartbeat can ask it for progress. */
 const streams = new WeakMap<Session, MirrorStream>();

@@ -1,20 +1,20 @@
-import { CairnError } from '../../../base/errors.js';
-import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
-import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
-import type { Projection } from '../../../encoding/json/query/projection.js';
-import { keyLengthProblem, tooManyKeys } from '../../../database/commands/write-limits.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.js';
-import type { MultiGetResult, ReadOptions } from '../../../database/reads/scan.js';
-import type { Service } from '../../../database/service/service.js';
-import { readOptionsOf, stalenessField, versionFields } from '../binary/requests.js';
-import { answerTooLarge, trackRead } from '../binary/unary-requests.js';
-import type { Exchange } from '../http/exchange.js';
-import { receiveJson } from '../http/request/body.js';
-import { readKeyList, type RequestedKey } from '../http/request/key-list.js';
-import { clip, keyBytes } from '../http/request/key.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { ResponseFields } from '../../../encoding/codec/client-protocol.ts';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeVersionMembers } from '../../../encoding/codec/items/list-item.ts';
+import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.ts';
+import type { Projection } from '../../../encoding/json/query/projection.ts';
+import { keyLengthProblem, tooManyKeys } from '../../../database/commands/write-limits.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.ts';
+import type { MultiGetResult, ReadOptions } from '../../../database/reads/scan.ts';
+import type { Service } from '../../../database/service/service.ts';
+import { readOptionsOf, stalenessField, versionFields } from '../binary/requests.ts';
+import { answerTooLarge, trackRead } from '../binary/unary-requests.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { receiveJson } from '../http/request/body.ts';
+import { readKeyList, type RequestedKey } from '../http/request/key-list.ts';
+import { clip, keyBytes } from '../http/request/key.ts';
 import {
   consistencyOf,
   LINEARIZABLE,
@@ -22,11 +22,11 @@ import {
   timestampParameter,
   type Consistency,
   type Query,
-} from '../http/request/query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { prefixed, throwIf } from '../problem.js';
-import { fieldsParameter, projectionOf, requestedFields } from '../projected-reads.js';
-import { NO_NAMES, type Session } from './binary-request.js';
+} from '../http/request/query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { prefixed, throwIf } from '../problem.ts';
+import { fieldsParameter, projectionOf, requestedFields } from '../projected-reads.ts';
+import { NO_NAMES, type Session } from './binary-request.ts';
 import {
   AT,
   CONSISTENCY,
@@ -38,8 +38,8 @@ import {
   ok,
   READ_PROBLEMS,
   results,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
 
 /** Keys that are read at once. This bounds the memory for a batch of large values. */
 const READ_CHUNK_KEYS = 64;

@@ -2,7 +2,7 @@
 // which no revision fits, and an object without properties accepts no member in TypeScript. This pass over the whole
 // description spells out what JSON Schema implies, so that no operation has to remember it.
 
-import type { Schema } from './openapi-parts.js';
+import type { Schema } from './openapi-parts.ts';
 
 const MAX_INT32 = 2 ** 31 - 1;
 

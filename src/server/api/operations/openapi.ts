@@ -1,7 +1,7 @@
-import { array, integer, object, string, type Schema } from './openapi-parts.js';
-import { withExplicitTypes } from './openapi-types.js';
-import type { Route } from './operation.js';
-import { ALL_OPERATIONS } from './table.js';
+import { array, integer, object, string, type Schema } from './openapi-parts.ts';
+import { withExplicitTypes } from './openapi-types.ts';
+import type { Route } from './operation.ts';
+import { ALL_OPERATIONS } from './table.ts';
 
 /** The OpenAPI 3.1 description of both ports. */
 export const OPENAPI: Schema = {

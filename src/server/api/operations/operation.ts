@@ -1,15 +1,15 @@
 // The shape of an operation. `table.ts` lists all of them.
 
-import type { RequestKind } from '../../observability/request-metrics.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import type { Demand } from '../admission.js';
-import type { Body } from '../binary/requests.js';
-import type { Query } from '../http/request/query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import type { BinaryRequest } from './binary-request.js';
-import type { DataCalls } from './data-calls.js';
-import type { ManagementCalls } from './management/calls.js';
-import type { Parameter, Schema } from './openapi-parts.js';
+import type { RequestKind } from '../../observability/request-metrics.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import type { Demand } from '../admission.ts';
+import type { Body } from '../binary/requests.ts';
+import type { Query } from '../http/request/query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import type { BinaryRequest } from './binary-request.ts';
+import type { DataCalls } from './data-calls.ts';
+import type { ManagementCalls } from './management/calls.ts';
+import type { Parameter, Schema } from './openapi-parts.ts';
 
 /** An operation that has a message in proto/client.proto. */
 export interface Operation<B extends Body> extends HttpOperation {

@@ -1,25 +1,25 @@
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { mediaTypeOf } from '../../../base/media-type.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../base/times.js';
-import { validateJson } from '../../../encoding/codec/json-scan.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import type { Expiry, Patch } from '../../../database/commands/command.js';
-import { needsReadAndWrite } from '../../../database/commands/command-spec.js';
-import { hashKey } from '../../../database/commands/key.js';
-import { PATCH_FORMATS, patchOf } from '../../../database/commands/patch.js';
-import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { conditionProblem, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';
-import { Exchange } from '../http/exchange.js';
-import { readBody } from '../http/request/body.js';
-import { writeCondition } from '../http/request/conditions.js';
-import { isJsonContentType } from '../http/request/content-type.js';
-import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
-import { booleanParameter, type Query } from '../http/request/query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { answerWritten } from '../http/response/written-answer.js';
-import { throwIf } from '../problem.js';
-import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { mediaTypeOf } from '../../../base/media-type.ts';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../base/times.ts';
+import { validateJson } from '../../../encoding/codec/json-scan.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
+import type { Expiry, Patch } from '../../../database/commands/command.ts';
+import { needsReadAndWrite } from '../../../database/commands/command-spec.ts';
+import { hashKey } from '../../../database/commands/key.ts';
+import { PATCH_FORMATS, patchOf } from '../../../database/commands/patch.ts';
+import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { conditionProblem, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.ts';
+import { Exchange } from '../http/exchange.ts';
+import { readBody } from '../http/request/body.ts';
+import { writeCondition } from '../http/request/conditions.ts';
+import { isJsonContentType } from '../http/request/content-type.ts';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.ts';
+import { booleanParameter, type Query } from '../http/request/query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { answerWritten } from '../http/response/written-answer.ts';
+import { throwIf } from '../problem.ts';
+import { commandRequest, ONE_KEY_REQUEST } from './binary-request.ts';
 import {
   boolean,
   durationSchema,
@@ -37,8 +37,8 @@ import {
   UPSERT,
   WRITE_PROBLEMS,
   written,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';

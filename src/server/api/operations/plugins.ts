@@ -3,21 +3,21 @@
 // finds the handler.
 
 import { isUtf8 } from 'node:buffer';
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { mediaTypeOf } from '../../../base/media-type.js';
-import type { PluginsJson } from '../../../base/plugin-json.js';
-import type { AnswerMessage, PluginProblem } from '../../../base/plugin-messages.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
-import { FOR_KEYS } from '../admission.js';
-import { tokenOf } from '../http/authentication.js';
-import { Exchange } from '../http/exchange.js';
-import { readBody } from '../http/request/body.js';
-import { isJsonContentType } from '../http/request/content-type.js';
-import { clip, decodePercent } from '../http/request/key.js';
-import { writeJson, type AnswerTarget } from '../http/response/answer.js';
-import { PLUGIN_LABEL, throwIf, isErrorCode, problemObject, RETRY_AFTER_SECONDS, statusOf } from '../problem.js';
-import type { DataCalls, PluginCall } from './data-calls.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { mediaTypeOf } from '../../../base/media-type.ts';
+import type { PluginsJson } from '../../../base/plugin-json.ts';
+import type { AnswerMessage, PluginProblem } from '../../../base/plugin-messages.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.ts';
+import { FOR_KEYS } from '../admission.ts';
+import { tokenOf } from '../http/authentication.ts';
+import { Exchange } from '../http/exchange.ts';
+import { readBody } from '../http/request/body.ts';
+import { isJsonContentType } from '../http/request/content-type.ts';
+import { clip, decodePercent } from '../http/request/key.ts';
+import { writeJson, type AnswerTarget } from '../http/response/answer.ts';
+import { PLUGIN_LABEL, throwIf, isErrorCode, problemObject, RETRY_AFTER_SECONDS, statusOf } from '../problem.ts';
+import type { DataCalls, PluginCall } from './data-calls.ts';
 import {
   array,
   boolean,
@@ -30,8 +30,8 @@ import {
   problem,
   string,
   type Schema,
-} from './openapi-parts.js';
-import type { HttpOperation, Route } from './operation.js';
+} from './openapi-parts.ts';
+import type { HttpOperation, Route } from './operation.ts';
 
 const METHODS = /^[A-Z]+(?:, [A-Z]+)*$/;
 

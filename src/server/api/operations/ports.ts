@@ -1,7 +1,7 @@
-import { writeJson } from '../http/response/answer.js';
-import type { HttpPortName, OpenPorts } from './data-calls.js';
-import { boolean, integer, object, string, described } from './openapi-parts.js';
-import type { HttpOperation } from './operation.js';
+import { writeJson } from '../http/response/answer.ts';
+import type { HttpPortName, OpenPorts } from './data-calls.ts';
+import { boolean, integer, object, string, described } from './openapi-parts.ts';
+import type { HttpOperation } from './operation.ts';
 
 /**
  * The response of `GET /api/v1/ports`. It names no host: the caller already knows a host that works, whereas a node in

@@ -1,27 +1,27 @@
-import { invalidRequest, errorOrThrow, CairnError } from '../../../base/errors.js';
-import { mediaTypeOf } from '../../../base/media-type.js';
-import { jsonProblem, OPEN_BRACE, SPACE, type JsonScanner } from '../../../encoding/codec/json-scan.js';
-import { storedType } from '../../../encoding/codec/stored-type.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import { NEVER, type Expiry, type Put } from '../../../database/commands/command.js';
-import { needsWrite } from '../../../database/commands/command-spec.js';
-import { hashKey, type Key } from '../../../database/commands/key.js';
-import { putOf } from '../../../database/commands/put.js';
-import { contentTypeProblem, keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
-import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.js';
-import { Exchange } from '../http/exchange.js';
-import { readBody } from '../http/request/body.js';
-import { writeCondition } from '../http/request/conditions.js';
-import { checkRawContentType, isJsonContentType } from '../http/request/content-type.js';
-import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
-import type { Query } from '../http/request/query.js';
-import { parseTtl } from '../http/request/ttl.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { answerWritten } from '../http/response/written-answer.js';
-import { prefixed, throwIf } from '../problem.js';
-import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
+import { invalidRequest, errorOrThrow, CairnError } from '../../../base/errors.ts';
+import { mediaTypeOf } from '../../../base/media-type.ts';
+import { jsonProblem, OPEN_BRACE, SPACE, type JsonScanner } from '../../../encoding/codec/json-scan.ts';
+import { storedType } from '../../../encoding/codec/stored-type.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
+import { NEVER, type Expiry, type Put } from '../../../database/commands/command.ts';
+import { needsWrite } from '../../../database/commands/command-spec.ts';
+import { hashKey, type Key } from '../../../database/commands/key.ts';
+import { putOf } from '../../../database/commands/put.ts';
+import { contentTypeProblem, keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.ts';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { conditionProblem, NO_BYTES, ttlProblem, type CommandChecks, type FieldsOf } from '../binary/requests.ts';
+import { Exchange } from '../http/exchange.ts';
+import { readBody } from '../http/request/body.ts';
+import { writeCondition } from '../http/request/conditions.ts';
+import { checkRawContentType, isJsonContentType } from '../http/request/content-type.ts';
+import { KEY_OFFSET, KEY_PATH } from '../http/request/key.ts';
+import type { Query } from '../http/request/query.ts';
+import { parseTtl } from '../http/request/ttl.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { answerWritten } from '../http/response/written-answer.ts';
+import { prefixed, throwIf } from '../problem.ts';
+import { commandRequest, ONE_KEY_REQUEST } from './binary-request.ts';
 import {
   header,
   IDEMPOTENCY_KEY,
@@ -37,8 +37,8 @@ import {
   ttl,
   WRITE_PROBLEMS,
   written,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
 
 const FIRST_OF_BYTE_ORDER_MARK = 0xef;
 /** A look at the first member costs the same for a value of any size. */

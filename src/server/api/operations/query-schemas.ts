@@ -9,8 +9,8 @@ import {
   MAX_PROJECTED_PATHS,
   MAX_SORT_PATHS,
   MAX_TIMEOUT_SECONDS,
-} from '../../../encoding/json/query/request.js';
-import { array, boolean, integer, item, object, revision, string, type Schema } from './openapi-parts.js';
+} from '../../../encoding/json/query/request.ts';
+import { array, boolean, integer, item, object, revision, string, type Schema } from './openapi-parts.ts';
 
 const path: Schema = {
   ...string,

@@ -1,16 +1,16 @@
-import { CairnError } from '../../../base/errors.js';
-import { wire } from '../../../encoding/codec/client-protocol.js';
-import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
-import { parseAggregate, parseQuery } from '../../../encoding/json/query/parse-request.js';
-import type { AnyRequest } from '../../../encoding/json/query/request.js';
-import type { AuditedCall } from '../admission.js';
-import { readOptionsOf, stalenessField, type FieldsOf } from '../binary/requests.js';
-import { SinglePageStream } from '../binary/single-page-stream.js';
-import type { Exchange } from '../http/exchange.js';
-import { receiveJson } from '../http/request/body.js';
-import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
-import { clippedKey } from '../../observability/audited-writes.js';
-import type { DataCalls } from './data-calls.js';
+import { CairnError } from '../../../base/errors.ts';
+import { wire } from '../../../encoding/codec/client-protocol.ts';
+import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.ts';
+import { parseAggregate, parseQuery } from '../../../encoding/json/query/parse-request.ts';
+import type { AnyRequest } from '../../../encoding/json/query/request.ts';
+import type { AuditedCall } from '../admission.ts';
+import { readOptionsOf, stalenessField, type FieldsOf } from '../binary/requests.ts';
+import { SinglePageStream } from '../binary/single-page-stream.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { receiveJson } from '../http/request/body.ts';
+import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.ts';
+import { clippedKey } from '../../observability/audited-writes.ts';
+import type { DataCalls } from './data-calls.ts';
 import {
   CONSISTENCY,
   jsonBody,
@@ -20,13 +20,13 @@ import {
   ok,
   problem,
   type Schema,
-} from './openapi-parts.js';
-import type { HttpOperation, Operation, Route } from './operation.js';
-import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.js';
-import type { Caller } from '../../../ports/admission-queue.js';
-import { MAX_MEMORY_WAIT_MS } from '../../../ports/memory-budget.js';
-import { withResponseMemory, type Recipient, type ResponseMemory } from '../../../ports/response-memory.js';
-import { MAX_QUERY_PAGE_BYTES } from '../../../database/queries/best-items.js';
+} from './openapi-parts.ts';
+import type { HttpOperation, Operation, Route } from './operation.ts';
+import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.ts';
+import type { Caller } from '../../../ports/admission-queue.ts';
+import { MAX_MEMORY_WAIT_MS } from '../../../ports/memory-budget.ts';
+import { withResponseMemory, type Recipient, type ResponseMemory } from '../../../ports/response-memory.ts';
+import { MAX_QUERY_PAGE_BYTES } from '../../../database/queries/best-items.ts';
 
 /** A full page, with the ranks of its items and the items that it has dropped. */
 const QUERY_BYTES = 1.5 * MAX_QUERY_PAGE_BYTES;

@@ -1,17 +1,17 @@
-import { ALL_KEYS, immediateSuccessor } from '../../../base/key-ranges.js';
-import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.js';
-import { pageProblem } from '../../../database/commands/delete-unchanged.js';
-import type { DeleteUnchanged } from '../../../database/commands/command.js';
-import { hashKey } from '../../../database/commands/key.js';
-import { keyAfter } from '../../../database/reads/user-keys.js';
-import { deleteStep, type RangeDeletion } from '../../../database/service/range-deletion.js';
-import type { Exchange } from '../http/exchange.js';
-import { receiveJson } from '../http/request/body.js';
-import { readMembers, type JsonMembers } from '../http/request/json-members.js';
-import { RANGE_MEMBERS, rangeOf } from '../http/request/range-members.js';
-import { throwIf } from '../problem.js';
-import { observedCalls } from '../observed-calls.js';
-import { commandRequest, rangeNames } from './binary-request.js';
+import { ALL_KEYS, immediateSuccessor } from '../../../base/key-ranges.ts';
+import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.ts';
+import { pageProblem } from '../../../database/commands/delete-unchanged.ts';
+import type { DeleteUnchanged } from '../../../database/commands/command.ts';
+import { hashKey } from '../../../database/commands/key.ts';
+import { keyAfter } from '../../../database/reads/user-keys.ts';
+import { deleteStep, type RangeDeletion } from '../../../database/service/range-deletion.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { receiveJson } from '../http/request/body.ts';
+import { readMembers, type JsonMembers } from '../http/request/json-members.ts';
+import { RANGE_MEMBERS, rangeOf } from '../http/request/range-members.ts';
+import { throwIf } from '../problem.ts';
+import { observedCalls } from '../observed-calls.ts';
+import { commandRequest, rangeNames } from './binary-request.ts';
 import {
   boolean,
   integer,
@@ -23,8 +23,8 @@ import {
   revision,
   string,
   type ObjectSchema,
-} from './openapi-parts.js';
-import type { HttpOperation, Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { HttpOperation, Operation } from './operation.ts';
 
 const rangeDeletion: ObjectSchema = {
   ...object(

@@ -1,30 +1,30 @@
-import { CairnError } from '../../../base/errors.js';
-import { GroupedKeys } from '../../../base/key-groups.js';
-import { NO_BYTES } from '../binary/requests.js';
-import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
-import { groupObject } from '../../../encoding/codec/items/list-item.js';
-import { encodeAfter, encodeCursor } from '../../../encoding/codec/range-cursor.js';
-import type { ItemView } from '../../../encoding/codec/versions.js';
-import type { HttpRequest } from '../../../ports/http.js';
-import { MAX_PAGE_WAIT_MS, reserve, withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.js';
-import { takeWithin } from '../budgeted-reads.js';
-import { countItems } from '../../../database/reads/scan-items.js';
-import type { Scan } from '../../../database/reads/scan.js';
-import { RangeStream } from '../binary/range-stream.js';
-import { answerLater, type Exchange } from '../http/exchange.js';
-import { prefersNdjson } from '../http/request/accept.js';
-import { MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
-import { stalenessHeader, type Query } from '../http/request/query.js';
-import { readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { CHUNK_BYTES, streamLines } from '../http/response/line-stream.js';
-import { RangePage } from '../http/response/range-page.js';
-import { projectedScan } from '../projected-reads.js';
-import { rangeNames } from './binary-request.js';
-import { connectionOperation } from './connection.js';
-import { answerFilteredCount } from './filtered-count.js';
-import { GET } from './get.js';
+import { CairnError } from '../../../base/errors.ts';
+import { GroupedKeys } from '../../../base/key-groups.ts';
+import { NO_BYTES } from '../binary/requests.ts';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeItemLines } from '../../../encoding/codec/items/item-line.ts';
+import { groupObject } from '../../../encoding/codec/items/list-item.ts';
+import { encodeAfter, encodeCursor } from '../../../encoding/codec/range-cursor.ts';
+import type { ItemView } from '../../../encoding/codec/versions.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
+import { MAX_PAGE_WAIT_MS, reserve, withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.ts';
+import { takeWithin } from '../budgeted-reads.ts';
+import { countItems } from '../../../database/reads/scan-items.ts';
+import type { Scan } from '../../../database/reads/scan.ts';
+import { RangeStream } from '../binary/range-stream.ts';
+import { answerLater, type Exchange } from '../http/exchange.ts';
+import { prefersNdjson } from '../http/request/accept.ts';
+import { MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.ts';
+import { stalenessHeader, type Query } from '../http/request/query.ts';
+import { readRangeQuery, type RangeRequest } from '../http/request/range-query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { CHUNK_BYTES, streamLines } from '../http/response/line-stream.ts';
+import { RangePage } from '../http/response/range-page.ts';
+import { projectedScan } from '../projected-reads.ts';
+import { rangeNames } from './binary-request.ts';
+import { connectionOperation } from './connection.ts';
+import { answerFilteredCount } from './filtered-count.ts';
+import { GET } from './get.ts';
 import {
   array,
   AT,
@@ -45,8 +45,8 @@ import {
   revision,
   string,
   type Schema,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
 
 const CHUNK_ITEMS = 1000;
 /** A stream does not learn how much a full socket has sent. The built-in server sends this much. */

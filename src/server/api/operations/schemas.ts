@@ -1,13 +1,13 @@
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { mediaTypeOf } from '../../../base/media-type.js';
-import { successorOfPrefix } from '../../../base/key-ranges.js';
-import type { LogFields } from '../../../base/logger.js';
-import type { Identity } from '../../../database/access/identity.js';
-import type { Condition } from '../../../database/commands/condition.js';
-import { validateJson } from '../../../encoding/codec/json-scan.js';
-import { JsonText } from '../../../encoding/json/json-text.js';
-import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.js';
-import type { HttpRequest } from '../../../ports/http.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { mediaTypeOf } from '../../../base/media-type.ts';
+import { successorOfPrefix } from '../../../base/key-ranges.ts';
+import type { LogFields } from '../../../base/logger.ts';
+import type { Identity } from '../../../database/access/identity.ts';
+import type { Condition } from '../../../database/commands/condition.ts';
+import { validateJson } from '../../../encoding/codec/json-scan.ts';
+import { JsonText } from '../../../encoding/json/json-text.ts';
+import { foreignSyntaxOfSchema } from '../../../encoding/json/schema/foreign-syntax.ts';
+import type { HttpRequest } from '../../../ports/http.ts';
 import {
   MAX_SCHEMA_PREFIX_BYTES,
   requireSchemaCondition,
@@ -15,25 +15,25 @@ import {
   schemaOf as storedSchema,
   type PrefixSchema,
   type SchemaMode,
-} from '../../../database/schemas/schema-set.js';
-import type { SchemaChange } from '../../../database/schemas/schemas.js';
-import type { Misfit } from '../../../database/schemas/trial.js';
-import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
-import { NO_BYTES } from '../binary/requests.js';
-import { answerLater, Exchange } from '../http/exchange.js';
-import { prefersNdjson } from '../http/request/accept.js';
-import { readBody } from '../http/request/body.js';
-import { writeCondition } from '../http/request/conditions.js';
-import { requireJson } from '../http/request/content-type.js';
-import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.js';
-import { booleanParameter, type Query } from '../http/request/query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { streamLines } from '../http/response/line-stream.js';
-import { throwIf } from '../problem.js';
-import { changeOrConfirm } from './catalog-change.js';
-import { catalogRequest } from './catalog-request.js';
-import type { SchemaCalls, DataCalls } from './data-calls.js';
-import { callerOf } from './management/json-route.js';
+} from '../../../database/schemas/schema-set.ts';
+import type { SchemaChange } from '../../../database/schemas/schemas.ts';
+import type { Misfit } from '../../../database/schemas/trial.ts';
+import type { CatalogFence } from '../../../database/schemas/catalog-fence.ts';
+import { NO_BYTES } from '../binary/requests.ts';
+import { answerLater, Exchange } from '../http/exchange.ts';
+import { prefersNdjson } from '../http/request/accept.ts';
+import { readBody } from '../http/request/body.ts';
+import { writeCondition } from '../http/request/conditions.ts';
+import { requireJson } from '../http/request/content-type.ts';
+import { checkedKeyLength, decodePercent, keyBytes } from '../http/request/key.ts';
+import { booleanParameter, type Query } from '../http/request/query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { streamLines } from '../http/response/line-stream.ts';
+import { throwIf } from '../problem.ts';
+import { changeOrConfirm } from './catalog-change.ts';
+import { catalogRequest } from './catalog-request.ts';
+import type { SchemaCalls, DataCalls } from './data-calls.ts';
+import { callerOf } from './management/json-route.ts';
 import {
   array,
   CONDITION_FAILED,
@@ -48,8 +48,8 @@ import {
   problem,
   revision,
   string,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
 
 const PATH = '/api/v1/schemas';
 /** A schema has at most 64 KiB, and there may be white space around it. */

@@ -1,19 +1,19 @@
-import { appendedKey } from '../../../base/appended-key.js';
-import { decodeText } from '../../../base/decode-text.js';
-import { CairnError } from '../../../base/errors.js';
-import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
-import { viewOf } from '../../../encoding/codec/versions.js';
-import type { Answer, Append, Outcome, Txn } from '../../../database/commands/command.js';
-import { inList } from '../../../database/commands/evaluate-txn.js';
-import { txnOf } from '../../../database/commands/txn-codec.js';
-import { isGet, isReadOnly, isWithin, lengthProblem, TXN_SPEC } from '../../../database/commands/txn.js';
-import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
-import type { Exchange } from '../http/exchange.js';
-import { receiveJson } from '../http/request/body.js';
-import { parseTxn, skimWritingTxn } from '../http/request/txn-json.js';
-import { throwIf } from '../problem.js';
-import { commandRequest, NO_NAMES } from './binary-request.js';
+import { appendedKey } from '../../../base/appended-key.ts';
+import { decodeText } from '../../../base/decode-text.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeVersionMembers } from '../../../encoding/codec/items/list-item.ts';
+import { viewOf } from '../../../encoding/codec/versions.ts';
+import type { Answer, Append, Outcome, Txn } from '../../../database/commands/command.ts';
+import { inList } from '../../../database/commands/evaluate-txn.ts';
+import { txnOf } from '../../../database/commands/txn-codec.ts';
+import { isGet, isReadOnly, isWithin, lengthProblem, TXN_SPEC } from '../../../database/commands/txn.ts';
+import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { receiveJson } from '../http/request/body.ts';
+import { parseTxn, skimWritingTxn } from '../http/request/txn-json.ts';
+import { throwIf } from '../problem.ts';
+import { commandRequest, NO_NAMES } from './binary-request.ts';
 import {
   anyPatch,
   array,
@@ -32,11 +32,11 @@ import {
   UPSERT,
   WRITE_PROBLEMS,
   type Schema,
-} from './openapi-parts.js';
-import type { Operation } from './operation.js';
-import { patchProblem } from './patch.js';
-import { putProblem } from './put.js';
-import { sendReadOnlyTxn } from '../budgeted-reads.js';
+} from './openapi-parts.ts';
+import type { Operation } from './operation.ts';
+import { patchProblem } from './patch.ts';
+import { putProblem } from './put.ts';
+import { sendReadOnlyTxn } from '../budgeted-reads.ts';
 
 const operator: Schema = { enum: ['=', '!=', '<', '<=', '>', '>='] };
 /** One kind of operation in a transaction. */

@@ -1,21 +1,21 @@
-import { compareBytes, copyBytes } from '../../../base/bytes.js';
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { ALL_KEYS } from '../../../base/key-ranges.js';
-import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.js';
-import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writePastVersion } from '../../../encoding/codec/items/list-item.js';
-import { hashKey, type Key } from '../../../database/commands/key.js';
-import { keyLengthProblem } from '../../../database/commands/write-limits.js';
-import type { VersionsPage } from '../../../database/reads/scan.js';
-import { trackRead } from '../binary/unary-requests.js';
-import { answerLater, type Exchange } from '../http/exchange.js';
-import { limitParameter, MAX_PAGE_BYTES, nextPageHeader, PageParameters } from '../http/request/pages.js';
-import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
-import { throwIf } from '../problem.js';
-import { ONE_KEY_REQUEST } from './binary-request.js';
-import type { Operation } from './operation.js';
-import { withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.js';
+import { compareBytes, copyBytes } from '../../../base/bytes.ts';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { ALL_KEYS } from '../../../base/key-ranges.ts';
+import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.ts';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writePastVersion } from '../../../encoding/codec/items/list-item.ts';
+import { hashKey, type Key } from '../../../database/commands/key.ts';
+import { keyLengthProblem } from '../../../database/commands/write-limits.ts';
+import type { VersionsPage } from '../../../database/reads/scan.ts';
+import { trackRead } from '../binary/unary-requests.ts';
+import { answerLater, type Exchange } from '../http/exchange.ts';
+import { limitParameter, MAX_PAGE_BYTES, nextPageHeader, PageParameters } from '../http/request/pages.ts';
+import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.ts';
+import type { AnswerTarget } from '../http/response/answer.ts';
+import { throwIf } from '../problem.ts';
+import { ONE_KEY_REQUEST } from './binary-request.ts';
+import type { Operation } from './operation.ts';
+import { withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.ts';
 
 /** Lists the versions of a key. Over HTTP, the route of GET calls `answerVersions`. */
 export const VERSIONS: Operation<'versions'> = {

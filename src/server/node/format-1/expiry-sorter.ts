@@ -1,17 +1,17 @@
-import { compareBytes, equalRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import { NO_DIRECTORY_KEYS } from '../../../encoding/codec/keyring.js';
-import { DEFAULT_ENGINE_TABLE_OPTIONS, MAX_TARGET_TABLE_SIZE_BYTES } from '../../../storage/engine/engine-options.js';
-import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
-import type { TableWriter } from '../../../storage/engine/jobs/table-writer.js';
-import { MergingCursor } from '../../../storage/lsm/cursors/merging-cursor.js';
-import { TableCursor } from '../../../storage/lsm/cursors/table-cursor.js';
-import { recordHeaderBytes, writeRecordHeader } from '../../../storage/lsm/record.js';
-import { EXPIRIES, readSpace, SPACE_BYTES, spaceOf, writeSpace } from '../../../storage/lsm/row-key.js';
-import type { TableFile } from '../../../storage/lsm/version/table-file.js';
-import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../../../database/commands/expiry-rows.js';
-import { hashKey } from '../../../database/commands/key.js';
-import type { NewTables } from './new-tables.js';
+import { compareBytes, equalRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import { NO_DIRECTORY_KEYS } from '../../../encoding/codec/keyring.ts';
+import { DEFAULT_ENGINE_TABLE_OPTIONS, MAX_TARGET_TABLE_SIZE_BYTES } from '../../../storage/engine/engine-options.ts';
+import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.ts';
+import type { TableWriter } from '../../../storage/engine/jobs/table-writer.ts';
+import { MergingCursor } from '../../../storage/lsm/cursors/merging-cursor.ts';
+import { TableCursor } from '../../../storage/lsm/cursors/table-cursor.ts';
+import { recordHeaderBytes, writeRecordHeader } from '../../../storage/lsm/record.ts';
+import { EXPIRIES, readSpace, SPACE_BYTES, spaceOf, writeSpace } from '../../../storage/lsm/row-key.ts';
+import type { TableFile } from '../../../storage/lsm/version/table-file.ts';
+import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../../../database/commands/expiry-rows.ts';
+import { hashKey } from '../../../database/commands/key.ts';
+import type { NewTables } from './new-tables.ts';
 
 const ROW_KEY_BYTES = SPACE_BYTES + EXPIRY_KEY_BYTES;
 /** The bytes of an expiry row beside the user's key. */

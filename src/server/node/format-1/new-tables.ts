@@ -1,11 +1,11 @@
-import { bugPlanted } from '../../../base/mutations.js';
-import { TableWriter } from '../../../storage/engine/jobs/table-writer.js';
-import type { Manifest } from '../../../storage/engine/manifest/manifest.js';
-import { tableName } from '../../../storage/engine/tree/table-name.js';
-import type { TableOptions } from '../../../storage/lsm/table/table-builder.js';
-import type { TableFile } from '../../../storage/lsm/version/table-file.js';
-import { applyEdit, type Version } from '../../../storage/lsm/version/version.js';
-import type { SyncDisk } from '../../../ports/disk.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { TableWriter } from '../../../storage/engine/jobs/table-writer.ts';
+import type { Manifest } from '../../../storage/engine/manifest/manifest.ts';
+import { tableName } from '../../../storage/engine/tree/table-name.ts';
+import type { TableOptions } from '../../../storage/lsm/table/table-builder.ts';
+import type { TableFile } from '../../../storage/lsm/version/table-file.ts';
+import { applyEdit, type Version } from '../../../storage/lsm/version/version.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
 
 const RESERVED_AT_ONCE = 64;
 

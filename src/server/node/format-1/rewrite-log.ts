@@ -1,19 +1,19 @@
-import { readUint32 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { PayloadSlabs } from '../../../base/payload-slabs.js';
-import type { Revision } from '../../../base/times.js';
-import { ENTRY_WRITE } from '../../../replication/groups/entry-kinds.js';
-import { META_GROUP } from '../../../replication/groups/group-ids.js';
-import { ROW_OVERHEAD_BYTES, RowWriter } from '../../../replication/groups/rows.js';
-import { recoverSegments, type LogRecoverySink } from '../../../storage/log/recovery.js';
-import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../../../storage/lsm/record.js';
-import { CLUSTER_DATA, MAX_USER_KEY_BYTES, USER_DATA } from '../../../storage/lsm/row-key.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import { applyChange } from '../../../database/commands/apply-change.js';
-import { hashKey } from '../../../database/commands/key.js';
-import type { ExpirySorter } from './expiry-sorter.js';
-import type { SegmentWriter } from './segment-writer.js';
+import { readUint32 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { PayloadSlabs } from '../../../base/payload-slabs.ts';
+import type { Revision } from '../../../base/times.ts';
+import { ENTRY_WRITE } from '../../../replication/groups/entry-kinds.ts';
+import { META_GROUP } from '../../../replication/groups/group-ids.ts';
+import { ROW_OVERHEAD_BYTES, RowWriter } from '../../../replication/groups/rows.ts';
+import { recoverSegments, type LogRecoverySink } from '../../../storage/log/recovery.ts';
+import { isTombstone, recordContentType, recordExpiresAt, recordPayloadStart } from '../../../storage/lsm/record.ts';
+import { CLUSTER_DATA, MAX_USER_KEY_BYTES, USER_DATA } from '../../../storage/lsm/row-key.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import { applyChange } from '../../../database/commands/apply-change.ts';
+import { hashKey } from '../../../database/commands/key.ts';
+import type { ExpirySorter } from './expiry-sorter.ts';
+import type { SegmentWriter } from './segment-writer.ts';
 
 /** Format 1 had no indexes. */
 const NO_UPKEEP = { indexes: { change: (): void => undefined }, etcd: null };

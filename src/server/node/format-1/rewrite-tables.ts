@@ -1,12 +1,12 @@
-import { CorruptionError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { NO_DIRECTORY_KEYS } from '../../../encoding/codec/keyring.js';
-import { DEFAULT_ENGINE_TABLE_OPTIONS } from '../../../storage/engine/engine-options.js';
-import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
-import type { TableWriter } from '../../../storage/engine/jobs/table-writer.js';
-import { META_GROUP } from '../../../replication/groups/group-ids.js';
-import { TableCursor } from '../../../storage/lsm/cursors/table-cursor.js';
-import { recordExpiresAt } from '../../../storage/lsm/record.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { NO_DIRECTORY_KEYS } from '../../../encoding/codec/keyring.ts';
+import { DEFAULT_ENGINE_TABLE_OPTIONS } from '../../../storage/engine/engine-options.ts';
+import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.ts';
+import type { TableWriter } from '../../../storage/engine/jobs/table-writer.ts';
+import { META_GROUP } from '../../../replication/groups/group-ids.ts';
+import { TableCursor } from '../../../storage/lsm/cursors/table-cursor.ts';
+import { recordExpiresAt } from '../../../storage/lsm/record.ts';
 import {
   CLUSTER_DATA,
   MAX_ROW_KEY_BYTES,
@@ -15,12 +15,12 @@ import {
   spaceOf,
   USER_DATA,
   writeSpace,
-} from '../../../storage/lsm/row-key.js';
-import type { TableReader } from '../../../storage/lsm/table/table-reader.js';
-import type { TableFile } from '../../../storage/lsm/version/table-file.js';
-import type { AddedTable, VersionEdit } from '../../../storage/lsm/version/version-edit.js';
-import { EXPIRY_ROW_BYTES, type ExpirySorter } from './expiry-sorter.js';
-import type { NewTables } from './new-tables.js';
+} from '../../../storage/lsm/row-key.ts';
+import type { TableReader } from '../../../storage/lsm/table/table-reader.ts';
+import type { TableFile } from '../../../storage/lsm/version/table-file.ts';
+import type { AddedTable, VersionEdit } from '../../../storage/lsm/version/version-edit.ts';
+import { EXPIRY_ROW_BYTES, type ExpirySorter } from './expiry-sorter.ts';
+import type { NewTables } from './new-tables.ts';
 
 /**
  * The expiry rows go here. Tables of one level must not overlap, and the expiry rows of a replica lie

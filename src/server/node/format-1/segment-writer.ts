@@ -1,4 +1,4 @@
-import { unfinishedPath } from '../../../storage/log/file-names.js';
+import { unfinishedPath } from '../../../storage/log/file-names.ts';
 import {
   alignUp,
   CHANGED_VOTE,
@@ -14,12 +14,12 @@ import {
   writePrevious,
   writeLogRecordHeader,
   writeSegmentHeader,
-} from '../../../storage/log/format.js';
-import type { LoggedEntry } from '../../../storage/log/entry-reader.js';
-import { RecordContents } from '../../../storage/log/record-contents.js';
-import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
-import { writeFullySync } from '../../../ports/file-io.js';
-import { bugPlanted } from '../../../base/mutations.js';
+} from '../../../storage/log/format.ts';
+import type { LoggedEntry } from '../../../storage/log/entry-reader.ts';
+import { RecordContents } from '../../../storage/log/record-contents.ts';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.ts';
+import { writeFullySync } from '../../../ports/file-io.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
 
 /** A record is closed at this size. Only a single entry makes a larger one. */
 const RECORD_BYTES = 32 * 1024;

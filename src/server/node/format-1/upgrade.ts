@@ -1,10 +1,10 @@
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { segmentPath, unfinishedPath } from '../../../storage/log/file-names.js';
-import { decodeEdit } from '../../../storage/lsm/version/edit-codec.js';
-import { applyEdit } from '../../../storage/lsm/version/version.js';
-import { IDENTITY_FILE, writeIdentity, type NodeIdentity } from '../../../replication/cluster/members/node-identity.js';
-import type { Disk, SyncDisk } from '../../../ports/disk.js';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { segmentPath, unfinishedPath } from '../../../storage/log/file-names.ts';
+import { decodeEdit } from '../../../storage/lsm/version/edit-codec.ts';
+import { applyEdit } from '../../../storage/lsm/version/version.ts';
+import { IDENTITY_FILE, writeIdentity, type NodeIdentity } from '../../../replication/cluster/members/node-identity.ts';
+import type { Disk, SyncDisk } from '../../../ports/disk.ts';
 import {
   logDirectory,
   logFiles,
@@ -12,7 +12,7 @@ import {
   prepare,
   type Prepared,
   type UpgradeOptions,
-} from './prepare.js';
+} from './prepare.ts';
 
 /** The format of a directory between the commit point and the end. Both releases refuse it, and touch nothing. */
 const COMMITTED = 1.5;

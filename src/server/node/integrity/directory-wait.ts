@@ -2,14 +2,14 @@
 // data directory by mistake can move it back. So the log and the engine get a disk and an executor whose calls wait for
 // the directory (rule lost-files-stop-writes). `FileCheck` meanwhile stops the writes, and tells the operator.
 
-import { CairnError } from '../../../base/errors.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { Clock } from '../../../ports/clock.js';
-import { DiskError, type Disk } from '../../../ports/disk.js';
-import type { Executor, JobMap } from '../../../ports/executor.js';
-import { isCorruption } from '../../../storage/engine/damage/read-errors.js';
-import { TABLES_DIRECTORY } from '../../../storage/engine/open-tree.js';
-import { logDirectory } from '../format-1/prepare.js';
+import { CairnError } from '../../../base/errors.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { DiskError, type Disk } from '../../../ports/disk.ts';
+import type { Executor, JobMap } from '../../../ports/executor.ts';
+import { isCorruption } from '../../../storage/engine/damage/read-errors.ts';
+import { TABLES_DIRECTORY } from '../../../storage/engine/open-tree.ts';
+import { logDirectory } from '../format-1/prepare.ts';
 
 const CHECK_INTERVAL_MS = 250;
 

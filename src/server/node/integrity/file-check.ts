@@ -5,18 +5,18 @@
 // A false alarm would be an outage. So a file counts only if the system says that it is absent or another file, and if
 // the node still needs the file afterwards. A check that fails in any other way changes nothing.
 
-import { errorMessage } from '../../../base/error-message.js';
-import { CairnError } from '../../../base/errors.js';
-import type { DamagedFileJson } from '../../../base/integrity-json.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import { DiskError, type DiskFile } from '../../../ports/disk.js';
-import { every } from '../../../replication/cluster/jobs.js';
-import type { GroupHost } from '../../../replication/groups/group-host.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import { TABLES_DIRECTORY } from '../../../storage/engine/open-tree.js';
-import type { Log } from '../../../storage/log/log.js';
-import { logDirectory } from '../format-1/prepare.js';
-import type { MetadataCheck, MetadataCheckOptions } from './metadata-check.js';
+import { errorMessage } from '../../../base/error-message.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { DamagedFileJson } from '../../../base/integrity-json.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import { DiskError, type DiskFile } from '../../../ports/disk.ts';
+import { every } from '../../../replication/cluster/jobs.ts';
+import type { GroupHost } from '../../../replication/groups/group-host.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import { TABLES_DIRECTORY } from '../../../storage/engine/open-tree.ts';
+import type { Log } from '../../../storage/log/log.ts';
+import { logDirectory } from '../format-1/prepare.ts';
+import type { MetadataCheck, MetadataCheckOptions } from './metadata-check.ts';
 
 const CHECK_INTERVAL_MS = 2000;
 /** A repair that has failed is tried again after this time, because each attempt writes and logs. */

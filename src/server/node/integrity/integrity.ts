@@ -1,22 +1,22 @@
 // Reports the damage of this node, and verifies all its tables on request. A verification may take hours, so the
 // request only starts it, and the caller polls for the progress. Any node passes both calls on to the node concerned.
 
-import { errorMessage } from '../../../base/error-message.js';
-import { CairnError } from '../../../base/errors.js';
+import { errorMessage } from '../../../base/error-message.ts';
+import { CairnError } from '../../../base/errors.ts';
 import type {
   DamagedReplicaJson,
   DamagedTableJson,
   IntegrityJson,
   VerificationJson,
-} from '../../../base/integrity-json.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { TableRepair, type TableRepairOptions } from '../../../replication/cluster/table-repair.js';
-import type { Group } from '../../../replication/groups/group.js';
-import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
-import { FileCheck, type FileCheckOptions } from './file-check.js';
-import { MetadataCheck, type MetadataCheckOptions } from './metadata-check.js';
-import { totalTableBytes, Scrub, type ScrubOptions } from './scrub.js';
+} from '../../../base/integrity-json.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { TableRepair, type TableRepairOptions } from '../../../replication/cluster/table-repair.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.ts';
+import { FileCheck, type FileCheckOptions } from './file-check.ts';
+import { MetadataCheck, type MetadataCheckOptions } from './metadata-check.ts';
+import { totalTableBytes, Scrub, type ScrubOptions } from './scrub.ts';
 
 const RPC_TIMEOUT_MS = 3000;
 

@@ -5,13 +5,13 @@
 // The files are read by their paths. If an operator has put other files there, such as a copy of the directory, they
 // look damaged too, but must stay as they are.
 
-import { errorMessage } from '../../../base/error-message.js';
-import type { DamagedFileJson } from '../../../base/integrity-json.js';
-import type { Logger } from '../../../base/logger.js';
-import { findJsonDamage, keptPaths, rewriteKeptJson } from '../../../encoding/codec/kept-json.js';
-import type { Disk } from '../../../ports/disk.js';
-import type { Engine } from '../../../storage/engine/engine.js';
-import { logDirectory } from '../format-1/prepare.js';
+import { errorMessage } from '../../../base/error-message.ts';
+import type { DamagedFileJson } from '../../../base/integrity-json.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { findJsonDamage, keptPaths, rewriteKeptJson } from '../../../encoding/codec/kept-json.ts';
+import type { Disk } from '../../../ports/disk.ts';
+import type { Engine } from '../../../storage/engine/engine.ts';
+import { logDirectory } from '../format-1/prepare.ts';
 
 export interface MetadataCheckOptions {
   readonly engine: Pick<Engine, 'findManifestDamage' | 'findMissingTables' | 'rewriteManifest'>;

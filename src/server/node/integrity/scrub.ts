@@ -6,14 +6,14 @@
 // The position is stored after each table, so a restart continues the pass. The file is only a hint: if it is missing
 // or invalid, a new pass begins.
 
-import { errorMessage } from '../../../base/error-message.js';
-import type { Logger } from '../../../base/logger.js';
-import { encodeCheckedJson, readCheckedJson } from '../../../encoding/codec/checked-json.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { Disk } from '../../../ports/disk.js';
-import { writeNewFile } from '../../../ports/file-io.js';
-import type { TableDamage } from '../../../storage/engine/damage/table-damage.js';
-import type { MetadataCheck } from './metadata-check.js';
+import { errorMessage } from '../../../base/error-message.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { encodeCheckedJson, readCheckedJson } from '../../../encoding/codec/checked-json.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { Disk } from '../../../ports/disk.ts';
+import { writeNewFile } from '../../../ports/file-io.ts';
+import type { TableDamage } from '../../../storage/engine/damage/table-damage.ts';
+import type { MetadataCheck } from './metadata-check.ts';
 
 const SCRUB_FILE = 'scrub.json';
 const WEEK_MS = 7 * 24 * 3_600_000;

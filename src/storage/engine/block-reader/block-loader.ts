@@ -2,21 +2,21 @@
 // `Disk` run concurrently, but the main thread has to decode their blocks. So loads wait in a queue. The thread
 // takes them while the files are in the page cache, and `Disk` helps when the thread waits for the device.
 
-import { allocateUnfilled } from '../../../base/allocate-unfilled.js';
-import { CairnError, type CorruptionError } from '../../../base/errors.js';
-import { Fifo } from '../../../base/fifo.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { DiskFile } from '../../../ports/disk.js';
-import { readExactly } from '../../../ports/file-io.js';
-import { MAX_REUSED_BLOCK_BYTES, type ReadKind } from '../../lsm/table/block.js';
-import { addDirectory } from '../../lsm/table/block-directory.js';
-import type { BlockHandle } from '../../lsm/table/format.js';
-import { readBlock, type BlockReceiver, type TableReader } from '../../lsm/table/table-reader.js';
-import type { Extent } from '../cache/block-arena.js';
-import type { BlockCache, WantedBlock } from '../cache/block-cache.js';
-import { packedBytes, type BlockContents } from '../cache/packed-block.js';
-import { asCorruption, shouldReadAgain } from '../damage/read-errors.js';
-import type { BlockReader } from './block-reader.js';
+import { allocateUnfilled } from '../../../base/allocate-unfilled.ts';
+import { CairnError, type CorruptionError } from '../../../base/errors.ts';
+import { Fifo } from '../../../base/fifo.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { DiskFile } from '../../../ports/disk.ts';
+import { readExactly } from '../../../ports/file-io.ts';
+import { MAX_REUSED_BLOCK_BYTES, type ReadKind } from '../../lsm/table/block.ts';
+import { addDirectory } from '../../lsm/table/block-directory.ts';
+import type { BlockHandle } from '../../lsm/table/format.ts';
+import { readBlock, type BlockReceiver, type TableReader } from '../../lsm/table/table-reader.ts';
+import type { Extent } from '../cache/block-arena.ts';
+import type { BlockCache, WantedBlock } from '../cache/block-cache.ts';
+import { packedBytes, type BlockContents } from '../cache/packed-block.ts';
+import { asCorruption, shouldReadAgain } from '../damage/read-errors.ts';
+import type { BlockReader } from './block-reader.ts';
 
 /** If the thread completes no request for this long, the waiting loads go through `Disk`. */
 const STALL_MS = 50;

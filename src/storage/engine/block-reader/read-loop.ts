@@ -1,18 +1,18 @@
-import type { KeyId } from '../../../base/key-id.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
-import { Block } from '../../lsm/table/block.js';
-import { decodeBlockUpTo, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
-import { addDirectory } from '../../lsm/table/block-directory.js';
-import { BlockSearch } from '../../lsm/table/block-search.js';
-import { expandRecord, isCompressedRecord } from '../../lsm/table/compressed-values.js';
-import type { BlockReaderJob } from '../../../ports/block-reader-thread.js';
-import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
-import { readExactlySync } from '../../../ports/file-io.js';
-import { packBlock, packedBytes } from '../cache/packed-block.js';
-import { isTransient } from '../retry.js';
-import { tableName } from '../tree/table-name.js';
+import type { KeyId } from '../../../base/key-id.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
+import { Block } from '../../lsm/table/block.ts';
+import { decodeBlockUpTo, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.ts';
+import { addDirectory } from '../../lsm/table/block-directory.ts';
+import { BlockSearch } from '../../lsm/table/block-search.ts';
+import { expandRecord, isCompressedRecord } from '../../lsm/table/compressed-values.ts';
+import type { BlockReaderJob } from '../../../ports/block-reader-thread.ts';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.ts';
+import { readExactlySync } from '../../../ports/file-io.ts';
+import { packBlock, packedBytes } from '../cache/packed-block.ts';
+import { isTransient } from '../retry.ts';
+import { tableName } from '../tree/table-name.ts';
 import {
   ANSWER_ABSENT,
   ANSWER_BEFORE,
@@ -40,7 +40,7 @@ import {
   WORD_READ_MICROS,
   WORD_REQUESTS,
   WORD_READER_NOTIFIED,
-} from './shared-slots.js';
+} from './shared-slots.ts';
 
 /** Covers about 8 GB of tables. In a larger store, some reads also pay for opening a file. */
 const MAX_OPEN_FILES = 256;

@@ -1,4 +1,4 @@
-import { MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.js';
+import { MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.ts';
 
 /**
  * Memory that the main thread and the block reader's thread share: control words, two queues of slot numbers, the words

@@ -1,5 +1,5 @@
-import { assert } from '../../../base/assert.js';
-import { MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.js';
+import { assert } from '../../../base/assert.ts';
+import { MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.ts';
 
 /** Sizes are rounded up to this unit, so that a new block usually fits exactly where an evicted block was. */
 const UNIT_BYTES = 256;

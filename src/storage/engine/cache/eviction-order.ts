@@ -2,8 +2,8 @@
 // of point reads. So each kind of read has its own FIFO queue with second chances (CLOCK), and scans replace their own
 // blocks. A hit only sets a bit, where LRU would write six links.
 
-import { Block, type ReadKind } from '../../lsm/table/block.js';
-import type { Extent } from './block-arena.js';
+import { Block, type ReadKind } from '../../lsm/table/block.ts';
+import type { Extent } from './block-arena.ts';
 
 /** Scans do not evict the blocks of point reads while those take at most this share of the memory. */
 const PROTECTED_SHARE = 3 / 4;

@@ -1,7 +1,7 @@
 // The layout of a block in shared memory: its decoded bytes, padding to a multiple of 4 bytes, and its directory.
 
-import { copyShared } from '../../../base/shared-copy.js';
-import type { Block } from '../../lsm/table/block.js';
+import { copyShared } from '../../../base/shared-copy.ts';
+import type { Block } from '../../lsm/table/block.ts';
 
 export type BlockContents = Readonly<Pick<Block, 'bytes' | 'directory'>>;
 

@@ -1,7 +1,7 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { LATEST, readReplicaId, REPLICA_ID_BYTES, rowOfReplica } from '../../lsm/row-key.js';
-import type { TableIndex } from '../../lsm/table/table-index.js';
-import type { OpenTable } from '../tree/table-store.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { LATEST, readReplicaId, REPLICA_ID_BYTES, rowOfReplica } from '../../lsm/row-key.ts';
+import type { TableIndex } from '../../lsm/table/table-index.ts';
+import type { OpenTable } from '../tree/table-store.ts';
 
 /** Keys before and after all namespaces of a replica. */
 const FIRST_KEY = Uint8Array.of(0);

@@ -1,10 +1,10 @@
-import type { CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { LATEST, REVISION_TRAILER_BYTES, writeRevisionTrailer } from '../../lsm/row-key.js';
-import { ROWS_ONLY, type TableProperties } from '../../lsm/table/properties.js';
-import { TableIndex } from '../../lsm/table/table-index.js';
-import { TableReader, type BlockSource } from '../../lsm/table/table-reader.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
+import type { CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { LATEST, REVISION_TRAILER_BYTES, writeRevisionTrailer } from '../../lsm/row-key.ts';
+import { ROWS_ONLY, type TableProperties } from '../../lsm/table/properties.ts';
+import { TableIndex } from '../../lsm/table/table-index.ts';
+import { TableReader, type BlockSource } from '../../lsm/table/table-reader.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
 
 /**
  * A reader for a table that cannot be opened. It has no filter, and one block that covers the table's whole range in the

@@ -1,13 +1,13 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { TimeSlice } from '../../../ports/slice.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { isAbsentAt, TOMBSTONE_RECORD } from '../../lsm/record.js';
-import { LATEST, REPLICA_ID_BYTES, rowOfReplica } from '../../lsm/row-key.js';
-import { ChunkReader, ChunkWriter, readChunkHeader } from '../snapshot/chunk-format.js';
-import type { ReplicaImporter } from '../snapshot/replica-importer.js';
-import { compareRow, hidesOlderVersions, seekAfter, type VersionPage, type VersionRange } from './version-page.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { TimeSlice } from '../../../ports/slice.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { isAbsentAt, TOMBSTONE_RECORD } from '../../lsm/record.ts';
+import { LATEST, REPLICA_ID_BYTES, rowOfReplica } from '../../lsm/row-key.ts';
+import { ChunkReader, ChunkWriter, readChunkHeader } from '../snapshot/chunk-format.ts';
+import type { ReplicaImporter } from '../snapshot/replica-importer.ts';
+import { compareRow, hidesOlderVersions, seekAfter, type VersionPage, type VersionRange } from './version-page.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 

@@ -1,5 +1,5 @@
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { DiskError } from '../../../ports/disk.js';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { DiskError } from '../../../ports/disk.ts';
 
 const CAUSES = ['corrupt', 'missing', 'truncated', 'unreadable'] as const;
 export type DamageCause = (typeof CAUSES)[number];

@@ -7,19 +7,19 @@
 //
 // This list is only in memory. After a restart, the same checksums fail again.
 
-import type { Logger } from '../../../base/logger.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Executor } from '../../../ports/executor.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { EngineJobs } from '../jobs/jobs.js';
-import { EngineClosing, type Retry } from '../retry.js';
-import { shareTable } from '../shared-scan.js';
-import type { OpenTable, TableStore } from '../tree/table-store.js';
-import type { VersionSet } from '../tree/version-set.js';
-import { coversHoles, touchesReplica, type Hole } from './holes.js';
-import { damageOf, isCorruption, newDamageNote, readDamageNote, type Damage, type DamageNote } from './read-errors.js';
+import type { Logger } from '../../../base/logger.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Executor } from '../../../ports/executor.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { EngineJobs } from '../jobs/jobs.ts';
+import { EngineClosing, type Retry } from '../retry.ts';
+import { shareTable } from '../shared-scan.ts';
+import type { OpenTable, TableStore } from '../tree/table-store.ts';
+import type { VersionSet } from '../tree/version-set.ts';
+import { coversHoles, touchesReplica, type Hole } from './holes.ts';
+import { damageOf, isCorruption, newDamageNote, readDamageNote, type Damage, type DamageNote } from './read-errors.ts';
 
-export type { DamageCause } from './read-errors.js';
+export type { DamageCause } from './read-errors.ts';
 
 /** Damaged tables are verified again at doubling intervals, because the fault may be transient. */
 const FIRST_RECHECK_MS = 1_000;

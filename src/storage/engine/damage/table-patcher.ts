@@ -5,24 +5,24 @@
 // The replica applies entries all the while. The patch has only versions that this node has flushed, so the memtables
 // and the log know nothing of it.
 
-import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
-import { Slice } from '../../../ports/slice.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
-import { LATEST, rowOfReplica } from '../../lsm/row-key.js';
-import type { GroupState } from '../../lsm/version/version-edit.js';
-import { unusedReplicas } from '../../lsm/version/version.js';
-import { openTables } from '../range-cursors.js';
-import type { ReplicaImporter } from '../snapshot/replica-importer.js';
-import type { ReplicaTransfers } from '../snapshot/replica-transfers.js';
-import type { Compactor } from '../tree/compactor.js';
-import type { OpenTable } from '../tree/table-store.js';
-import type { TreeView, VersionSet } from '../tree/version-set.js';
-import { keyRangeOf, widenToRows, type Hole, type KeyRange } from './holes.js';
-import { PatchBuilder } from './patch-builder.js';
-import type { VersionPage, VersionRange } from './version-page.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { Slice } from '../../../ports/slice.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { MergingCursor } from '../../lsm/cursors/merging-cursor.ts';
+import { LATEST, rowOfReplica } from '../../lsm/row-key.ts';
+import type { GroupState } from '../../lsm/version/version-edit.ts';
+import { unusedReplicas } from '../../lsm/version/version.ts';
+import { openTables } from '../range-cursors.ts';
+import type { ReplicaImporter } from '../snapshot/replica-importer.ts';
+import type { ReplicaTransfers } from '../snapshot/replica-transfers.ts';
+import type { Compactor } from '../tree/compactor.ts';
+import type { OpenTable } from '../tree/table-store.ts';
+import type { TreeView, VersionSet } from '../tree/version-set.ts';
+import { keyRangeOf, widenToRows, type Hole, type KeyRange } from './holes.ts';
+import { PatchBuilder } from './patch-builder.ts';
+import type { VersionPage, VersionRange } from './version-page.ts';
 
 /** The other replicas of this node's groups. */
 export interface RepairSource {

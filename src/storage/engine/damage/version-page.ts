@@ -1,16 +1,16 @@
 // A repair asks an intact replica for the versions in the key range of a hole, one page at a time. A page carries its
 // own end position and history floor, so any replica can send the next page.
 
-import { compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
-import { Slice } from '../../../ports/slice.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { isAbsentAt } from '../../lsm/record.js';
-import { hasHistory, isShortLived, readSpace, REPLICA_ID_BYTES, rowOfReplica } from '../../lsm/row-key.js';
-import type { RowBounds } from '../range-cursors.js';
-import { ChunkWriter } from '../snapshot/chunk-format.js';
-import { isCorruption } from './read-errors.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { Slice } from '../../../ports/slice.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { isAbsentAt } from '../../lsm/record.ts';
+import { hasHistory, isShortLived, readSpace, REPLICA_ID_BYTES, rowOfReplica } from '../../lsm/row-key.ts';
+import type { RowBounds } from '../range-cursors.ts';
+import { ChunkWriter } from '../snapshot/chunk-format.ts';
+import { isCorruption } from './read-errors.ts';
 
 const PAGE_BYTES = 256 * 1024;
 /** A page also ends after this time, because most versions in its range may be garbage. */

@@ -1,15 +1,15 @@
-import { compareRanges } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.js';
-import type { TableOptions } from '../../lsm/table/table-builder.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Random } from '../../../ports/random.js';
-import { ChunkReader } from '../snapshot/chunk-format.js';
-import { STEP_BYTES } from './steps.js';
-import { TableWriter } from './table-writer.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.ts';
+import type { TableOptions } from '../../lsm/table/table-builder.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Random } from '../../../ports/random.ts';
+import { ChunkReader } from '../snapshot/chunk-format.ts';
+import { STEP_BYTES } from './steps.ts';
+import { TableWriter } from './table-writer.ts';
 
 export interface BuildSnapshotTableInput {
   /** Chunks of a snapshot, one after the other. Their checksums were checked. */

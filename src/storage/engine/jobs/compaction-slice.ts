@@ -1,24 +1,24 @@
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import { detour } from '../../../base/failpoints.js';
-import type { Revision } from '../../../base/times.js';
-import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { LevelCursor } from '../../lsm/cursors/level-cursor.js';
-import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
-import { TableCursor } from '../../lsm/cursors/table-cursor.js';
-import { mergeInto, type MergeTarget } from '../../lsm/compaction/merge.js';
-import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
-import { OutsideVersions } from '../../lsm/compaction/outside-versions.js';
-import { LATEST } from '../../lsm/row-key.js';
-import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
-import { TableReader, type BlockSource } from '../../lsm/table/table-reader.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Random } from '../../../ports/random.js';
-import { RunSource } from './run-source.js';
-import { STEP_BYTES } from './steps.js';
-import { SyncBlockSource, type SharedTable } from './sync-block-source.js';
-import { TableWriter } from './table-writer.js';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import { detour } from '../../../base/failpoints.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { LevelCursor } from '../../lsm/cursors/level-cursor.ts';
+import { MergingCursor } from '../../lsm/cursors/merging-cursor.ts';
+import { TableCursor } from '../../lsm/cursors/table-cursor.ts';
+import { mergeInto, type MergeTarget } from '../../lsm/compaction/merge.ts';
+import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.ts';
+import { OutsideVersions } from '../../lsm/compaction/outside-versions.ts';
+import { LATEST } from '../../lsm/row-key.ts';
+import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.ts';
+import { TableReader, type BlockSource } from '../../lsm/table/table-reader.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Random } from '../../../ports/random.ts';
+import { RunSource } from './run-source.ts';
+import { STEP_BYTES } from './steps.ts';
+import { SyncBlockSource, type SharedTable } from './sync-block-source.ts';
+import { TableWriter } from './table-writer.ts';
 
 /**
  * A table of the tree comes with its decoded index. If each slice decoded the indexes of all inputs, the time of a

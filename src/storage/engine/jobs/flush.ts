@@ -1,15 +1,15 @@
-import type { Revision } from '../../../base/times.js';
-import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import { ANY_ROW_MAY_BE_OLDER } from '../../lsm/compaction/older-rows.js';
-import { mergeInto } from '../../lsm/compaction/merge.js';
-import { Memtable } from '../../lsm/memtable/memtable.js';
-import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import { parentDirectory } from '../../../ports/file-io.js';
-import type { Random } from '../../../ports/random.js';
-import { STEP_BYTES } from './steps.js';
-import { TableWriter } from './table-writer.js';
+import type { Revision } from '../../../base/times.ts';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import { ANY_ROW_MAY_BE_OLDER } from '../../lsm/compaction/older-rows.ts';
+import { mergeInto } from '../../lsm/compaction/merge.ts';
+import { Memtable } from '../../lsm/memtable/memtable.ts';
+import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import { parentDirectory } from '../../../ports/file-io.ts';
+import type { Random } from '../../../ports/random.ts';
+import { STEP_BYTES } from './steps.ts';
+import { TableWriter } from './table-writer.ts';
 
 export interface FlushInput {
   /** The arena of a frozen memtable. */

@@ -1,16 +1,16 @@
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Random } from '../../../ports/random.js';
-import { Memtable } from '../../lsm/memtable/memtable.js';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Random } from '../../../ports/random.ts';
+import { Memtable } from '../../lsm/memtable/memtable.ts';
 import {
   snapshotTableSteps,
   type BuildSnapshotTableInput,
   type BuildSnapshotTableOutput,
-} from './build-snapshot-table.js';
-import { compactionSliceSteps, type CompactionSliceInput, type CompactionSliceOutput } from './compaction-slice.js';
-import { flushSteps, type FlushInput, type FlushOutput } from './flush.js';
-import { sampleGarbage, type SampleGarbageInput } from './sample-garbage.js';
-import { runSteps } from './steps.js';
-import { verifyTableSteps, type VerifyTableInput, type VerifyTableOutput } from './verify-table.js';
+} from './build-snapshot-table.ts';
+import { compactionSliceSteps, type CompactionSliceInput, type CompactionSliceOutput } from './compaction-slice.ts';
+import { flushSteps, type FlushInput, type FlushOutput } from './flush.ts';
+import { sampleGarbage, type SampleGarbageInput } from './sample-garbage.ts';
+import { runSteps } from './steps.ts';
+import { verifyTableSteps, type VerifyTableInput, type VerifyTableOutput } from './verify-table.ts';
 
 /**
  * The jobs that worker threads do for the engine. Inputs and outputs are structured-cloned; arenas

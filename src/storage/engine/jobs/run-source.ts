@@ -1,14 +1,14 @@
 // A merge reads each of its sorted runs once, from front to back. So the blocks of a run can be read many at a time, and
 // each block can take the memory of the block before. A block then costs neither a system call nor a copy.
 
-import { allocateUnfilled } from '../../../base/allocate-unfilled.js';
-import { NO_BYTES } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
-import { Block, type ReadKind } from '../../lsm/table/block.js';
-import { decodeBlock } from '../../lsm/table/block-codec.js';
-import type { BlockReceiver, BlockSource, TableReader } from '../../lsm/table/table-reader.js';
-import { largeBlocks, MAX_DECODED_BYTES, type SyncBlockSource } from './sync-block-source.js';
+import { allocateUnfilled } from '../../../base/allocate-unfilled.ts';
+import { NO_BYTES } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
+import { Block, type ReadKind } from '../../lsm/table/block.ts';
+import { decodeBlock } from '../../lsm/table/block-codec.ts';
+import type { BlockReceiver, BlockSource, TableReader } from '../../lsm/table/table-reader.ts';
+import { largeBlocks, MAX_DECODED_BYTES, type SyncBlockSource } from './sync-block-source.ts';
 
 const READ_AHEAD_BYTES = 64 * 1024;
 /** The window gets this much room for a large block, so that slightly larger blocks fit too. */

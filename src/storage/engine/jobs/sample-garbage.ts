@@ -1,12 +1,12 @@
-import type { Cursor } from '../../lsm/cursor.js';
-import { NO_VERSION, OutsideVersions } from '../../lsm/compaction/outside-versions.js';
-import { TableCursor } from '../../lsm/cursors/table-cursor.js';
-import { isAbsentAt } from '../../lsm/record.js';
-import { readReplicaId } from '../../lsm/row-key.js';
-import type { TableIndex } from '../../lsm/table/table-index.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import { openInputs, type CompactionSliceInput, type MergedTables } from './compaction-slice.js';
-import { SyncBlockSource, type SharedTable } from './sync-block-source.js';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { NO_VERSION, OutsideVersions } from '../../lsm/compaction/outside-versions.ts';
+import { TableCursor } from '../../lsm/cursors/table-cursor.ts';
+import { isAbsentAt } from '../../lsm/record.ts';
+import { readReplicaId } from '../../lsm/row-key.ts';
+import type { TableIndex } from '../../lsm/table/table-index.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import { openInputs, type CompactionSliceInput, type MergedTables } from './compaction-slice.ts';
+import { SyncBlockSource, type SharedTable } from './sync-block-source.ts';
 
 export interface SampleGarbageInput extends Pick<CompactionSliceInput, 'keys' | 'floor' | 'liveReplicas'> {
   readonly table: SharedTable;

@@ -1,12 +1,12 @@
-import { NO_BYTES } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Random } from '../../../ports/random.js';
-import type { MergeTarget } from '../../lsm/compaction/merge.js';
-import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, SPACE_BYTES, spaceOf, writeSpace } from '../../lsm/row-key.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import { mergeSliceSteps, type CompactionSliceInput } from './compaction-slice.js';
-import { TableWriter } from './table-writer.js';
+import { NO_BYTES } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { MergeTarget } from '../../lsm/compaction/merge.ts';
+import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, SPACE_BYTES, spaceOf, writeSpace } from '../../lsm/row-key.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import { mergeSliceSteps, type CompactionSliceInput } from './compaction-slice.ts';
+import { TableWriter } from './table-writer.ts';
 
 /** Results of `RowRouter.childOf`. */
 export const ALL_CHILDREN = -1;

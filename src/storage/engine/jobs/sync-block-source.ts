@@ -1,19 +1,19 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { copyBytes } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import type { KeyId } from '../../../base/key-id.js';
-import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
-import { decodeBlock, tableIdentity } from '../../lsm/table/block-codec.js';
-import type { TableProperties } from '../../lsm/table/properties.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import { LATEST } from '../../lsm/row-key.js';
-import { Block, type ReadKind } from '../../lsm/table/block.js';
-import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.js';
-import { parseTableMeta, type TableMeta } from '../../lsm/table/table-meta.js';
-import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
-import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
-import { readExactlySync } from '../../../ports/file-io.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { KeyId } from '../../../base/key-id.ts';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
+import { decodeBlock, tableIdentity } from '../../lsm/table/block-codec.ts';
+import type { TableProperties } from '../../lsm/table/properties.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import { LATEST } from '../../lsm/row-key.ts';
+import { Block, type ReadKind } from '../../lsm/table/block.ts';
+import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.ts';
+import { parseTableMeta, type TableMeta } from '../../lsm/table/table-meta.ts';
+import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.ts';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.ts';
+import { readExactlySync } from '../../../ports/file-io.ts';
 import {
   asCorruption,
   checkTableSize,
@@ -21,7 +21,7 @@ import {
   shouldReadAgain,
   writeDamageNote,
   type DamageNote,
-} from '../damage/read-errors.js';
+} from '../damage/read-errors.ts';
 
 /** An open table of the main thread. */
 export interface SharedTable {

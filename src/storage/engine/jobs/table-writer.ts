@@ -1,9 +1,9 @@
-import { REVISION_TRAILER_BYTES } from '../../lsm/row-key.js';
-import type { TableEncryption } from '../../lsm/table/block-codec.js';
-import { TableBuilder, type FinishedTable, type TableOptions } from '../../lsm/table/table-builder.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
-import { writeFullySync } from '../../../ports/file-io.js';
+import { REVISION_TRAILER_BYTES } from '../../lsm/row-key.ts';
+import type { TableEncryption } from '../../lsm/table/block-codec.ts';
+import { TableBuilder, type FinishedTable, type TableOptions } from '../../lsm/table/table-builder.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.ts';
+import { writeFullySync } from '../../../ports/file-io.ts';
 
 /** The writer gathers pieces, so that a system call writes this much at once. */
 const WRITE_BYTES = 256 * 1024;

@@ -1,11 +1,11 @@
-import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import type { Random } from '../../../ports/random.js';
-import type { Hole } from '../damage/holes.js';
-import { asCorruption, damageOf, type Damage } from '../damage/read-errors.js';
-import { EngineClosing } from '../retry.js';
-import { STEP_BYTES } from './steps.js';
-import { SyncBlockSource, type SharedTable } from './sync-block-source.js';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { Hole } from '../damage/holes.ts';
+import { asCorruption, damageOf, type Damage } from '../damage/read-errors.ts';
+import { EngineClosing } from '../retry.ts';
+import { STEP_BYTES } from './steps.ts';
+import { SyncBlockSource, type SharedTable } from './sync-block-source.ts';
 
 export interface VerifyTableInput {
   readonly table: SharedTable;

@@ -9,24 +9,24 @@
 //
 // Where neither applies, a scan merges the partitions (rule key-orders-hide-nothing).
 
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { VisibleCursor } from '../../lsm/cursors/visible-cursor.js';
-import { KeyOrder } from '../../lsm/memtable/key-order.js';
-import { KeyOrderCursor } from '../../lsm/memtable/key-order-cursor.js';
-import type { Memtable } from '../../lsm/memtable/memtable.js';
-import { SpaceOrder } from '../../lsm/memtable/space-order.js';
-import { LATEST } from '../../lsm/row-key.js';
-import type { BlockCache } from '../cache/block-cache.js';
-import type { PagePool } from '../pages/page-pool.js';
-import { RangeFrequencies } from '../pages/range-frequencies.js';
-import { mergeSpaces, openTables, type ScanRange } from '../range-cursors.js';
-import type { TreeView } from '../tree/version-set.js';
-import { PrefixFilters } from './prefix-filters.js';
-import { RowCache } from './row-cache.js';
-import { RowBatchCursor } from './row-batch-cursor.js';
-import { RowBatchList } from './row-batch-list.js';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { VisibleCursor } from '../../lsm/cursors/visible-cursor.ts';
+import { KeyOrder } from '../../lsm/memtable/key-order.ts';
+import { KeyOrderCursor } from '../../lsm/memtable/key-order-cursor.ts';
+import type { Memtable } from '../../lsm/memtable/memtable.ts';
+import { SpaceOrder } from '../../lsm/memtable/space-order.ts';
+import { LATEST } from '../../lsm/row-key.ts';
+import type { BlockCache } from '../cache/block-cache.ts';
+import type { PagePool } from '../pages/page-pool.ts';
+import { RangeFrequencies } from '../pages/range-frequencies.ts';
+import { mergeSpaces, openTables, type ScanRange } from '../range-cursors.ts';
+import type { TreeView } from '../tree/version-set.ts';
+import { PrefixFilters } from './prefix-filters.ts';
+import { RowCache } from './row-cache.ts';
+import { RowBatchCursor } from './row-batch-cursor.ts';
+import { RowBatchList } from './row-batch-list.ts';
 
 /** The row cache may take this share of the block cache's memory. */
 const ROW_CACHE_SHARE = 1 / 4;

@@ -1,8 +1,8 @@
-import { xxHash32 } from '../../../base/hash.js';
-import { readSpace } from '../../lsm/row-key.js';
-import { mayContainPrefix } from '../../lsm/table/index-prefixes.js';
-import { ROWS_AND_INDEX_PREFIXES } from '../../lsm/table/properties.js';
-import type { TreeView } from '../tree/version-set.js';
+import { xxHash32 } from '../../../base/hash.ts';
+import { readSpace } from '../../lsm/row-key.ts';
+import { mayContainPrefix } from '../../lsm/table/index-prefixes.ts';
+import { ROWS_AND_INDEX_PREFIXES } from '../../lsm/table/properties.ts';
+import type { TreeView } from '../tree/version-set.ts';
 
 /** An empty filter may contain anything. */
 const NO_FILTER = new Uint8Array(0);

@@ -2,16 +2,16 @@
 // the batch, or the cursor copies the batch from the tables and caches it. When batches do not pay, the cursor shows
 // the rows of the tables *directly* for the rest of the scan.
 
-import { assert } from '../../../base/assert.js';
-import { compareBytes, copyBytes, NO_BYTES } from '../../../base/bytes.js';
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { LATEST } from '../../lsm/row-key.js';
-import type { ScanRange } from '../range-cursors.js';
-import { compareBounds, NO_PACKED_ROWS, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.js';
-import type { RowBatchList } from './row-batch-list.js';
-import type { RowCache } from './row-cache.js';
+import { assert } from '../../../base/assert.ts';
+import { compareBytes, copyBytes, NO_BYTES } from '../../../base/bytes.ts';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { LATEST } from '../../lsm/row-key.ts';
+import type { ScanRange } from '../range-cursors.ts';
+import { compareBounds, NO_PACKED_ROWS, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.ts';
+import type { RowBatchList } from './row-batch-list.ts';
+import type { RowCache } from './row-cache.ts';
 
 /** A scan without a page size, or a scan that jumps, may need only one key. Its batches grow while it steps on. */
 const MIN_BATCH_ROWS = 8;

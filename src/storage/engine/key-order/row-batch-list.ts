@@ -1,6 +1,6 @@
-import { binarySearch } from '../../../base/binary-search.js';
-import { compareBytes } from '../../../base/bytes.js';
-import { compareBounds, type RowBatch } from './row-batch.js';
+import { binarySearch } from '../../../base/binary-search.ts';
+import { compareBytes } from '../../../base/bytes.ts';
+import { compareBounds, type RowBatch } from './row-batch.ts';
 
 /** Adding or removing a batch shifts the later batches of its page. */
 const MAX_PAGE_BATCHES = 128;

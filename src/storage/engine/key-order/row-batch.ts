@@ -1,9 +1,9 @@
-import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import { isAbsentAt } from '../../lsm/record.js';
-import { LATEST, MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
+import { compareBytes, compareRanges } from '../../../base/bytes.ts';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import { isAbsentAt } from '../../lsm/record.ts';
+import { LATEST, MAX_USER_KEY_BYTES } from '../../lsm/row-key.ts';
 
 /** A scan looks at up to two rows beyond its last item, and tombstones in memtables may hide further rows. */
 export const SPARE_ROWS = 4;

@@ -1,5 +1,5 @@
-import type { RowBatch } from './row-batch.js';
-import type { RowBatchList } from './row-batch-list.js';
+import type { RowBatch } from './row-batch.ts';
+import type { RowBatchList } from './row-batch-list.ts';
 
 /** Limits the objects that the garbage collector has to visit. This many batches of index rows use 200 MiB. */
 const MAX_BATCHES = 65_536;

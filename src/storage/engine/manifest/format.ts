@@ -1,10 +1,10 @@
 // The bytes of a manifest file and of CURRENT. FORMAT.md describes them.
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { formatsText, readsFormat } from '../../../base/versions.js';
-import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.js';
-import { crc32c } from '../../../encoding/codec/crc32c.js';
-import type { Random } from '../../../ports/random.js';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { formatsText, readsFormat } from '../../../base/versions.ts';
+import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.ts';
+import { crc32c } from '../../../encoding/codec/crc32c.ts';
+import type { Random } from '../../../ports/random.ts';
 
 const PLAIN_VERSION = 1;
 /** Each record has an envelope of its edit. */

@@ -1,8 +1,8 @@
-import { assert } from '../../../base/assert.js';
-import type { KeyId } from '../../../base/key-id.js';
-import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import type { Random } from '../../../ports/random.js';
-import type { RecordEncryption } from './format.js';
+import { assert } from '../../../base/assert.ts';
+import type { KeyId } from '../../../base/key-id.ts';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { RecordEncryption } from './format.ts';
 
 /** The keys and nonces of a directory's manifests. Without arguments all manifests are plain. */
 export class ManifestKeys {

@@ -1,13 +1,13 @@
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { PLAIN } from '../../../base/key-id.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { keyIdOfEnvelope } from '../../../encoding/codec/cipher.js';
-import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.js';
-import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.js';
-import type { VersionEdit } from '../../lsm/version/version-edit.js';
-import { DiskError, isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
-import { isDamage, readFile, writeFully, writeNewFile } from '../../../ports/file-io.js';
-import { isTransient } from '../retry.js';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { PLAIN } from '../../../base/key-id.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { keyIdOfEnvelope } from '../../../encoding/codec/cipher.ts';
+import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.ts';
+import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.ts';
+import type { VersionEdit } from '../../lsm/version/version-edit.ts';
+import { DiskError, isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.ts';
+import { isDamage, readFile, writeFully, writeNewFile } from '../../../ports/file-io.ts';
+import { isTransient } from '../retry.ts';
 import {
   CURRENT_NAME,
   CURRENT_TEMPORARY_NAME,
@@ -25,8 +25,8 @@ import {
   SLOT_STRIDE_BYTES,
   type CommitSlot,
   type RecordEncryption,
-} from './format.js';
-import { ManifestKeys } from './manifest-keys.js';
+} from './format.ts';
+import { ManifestKeys } from './manifest-keys.ts';
 
 /**
  * A manifest above this size is rewritten as one record when it has grown fourfold since its last

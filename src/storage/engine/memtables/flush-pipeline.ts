@@ -1,15 +1,15 @@
-import { failpoint } from '../../../base/failpoints.js';
-import type { TableOptions } from '../../lsm/table/table-builder.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { Version } from '../../lsm/version/version.js';
-import type { GroupState } from '../../lsm/version/version-edit.js';
-import type { CapturedState } from '../engine-options.js';
-import type { EngineJobs } from '../jobs/jobs.js';
-import type { Executor } from '../../../ports/executor.js';
-import { EngineClosing, type Retry } from '../retry.js';
-import type { OpenTable, TableStore } from '../tree/table-store.js';
-import type { VersionSet } from '../tree/version-set.js';
-import type { HeldMemtable, MemtableSet } from './memtable-set.js';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { TableOptions } from '../../lsm/table/table-builder.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { Version } from '../../lsm/version/version.ts';
+import type { GroupState } from '../../lsm/version/version-edit.ts';
+import type { CapturedState } from '../engine-options.ts';
+import type { EngineJobs } from '../jobs/jobs.ts';
+import type { Executor } from '../../../ports/executor.ts';
+import { EngineClosing, type Retry } from '../retry.ts';
+import type { OpenTable, TableStore } from '../tree/table-store.ts';
+import type { VersionSet } from '../tree/version-set.ts';
+import type { HeldMemtable, MemtableSet } from './memtable-set.ts';
 
 interface WaitingFlush {
   /** Null: only the captured state must become durable. */

@@ -1,8 +1,8 @@
-import { assert } from '../../../base/assert.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { arenaWords, indexSlots, maxRows, WORD_BYTES } from '../../lsm/memtable/layout.js';
-import { Memtable } from '../../lsm/memtable/memtable.js';
-import { SPACE_BYTES } from '../../lsm/row-key.js';
+import { assert } from '../../../base/assert.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { arenaWords, indexSlots, maxRows, WORD_BYTES } from '../../lsm/memtable/layout.ts';
+import { Memtable } from '../../lsm/memtable/memtable.ts';
+import { SPACE_BYTES } from '../../lsm/row-key.ts';
 
 const MAX_SPARE_ARENAS = 2;
 

@@ -1,12 +1,12 @@
-import { assert } from '../../../base/assert.js';
-import { equalRanges } from '../../../base/bytes.js';
-import { PayloadSlabs } from '../../../base/payload-slabs.js';
-import type { Revision } from '../../../base/times.js';
-import { isTombstone } from '../../lsm/record.js';
-import { LATEST } from '../../lsm/row-key.js';
-import { ABSENT, type FindResult } from '../../lsm/table/table-reader.js';
-import type { Lookup } from '../lookup.js';
-import type { MemtableSet } from './memtable-set.js';
+import { assert } from '../../../base/assert.ts';
+import { equalRanges } from '../../../base/bytes.ts';
+import { PayloadSlabs } from '../../../base/payload-slabs.ts';
+import type { Revision } from '../../../base/times.ts';
+import { isTombstone } from '../../lsm/record.ts';
+import { LATEST } from '../../lsm/row-key.ts';
+import { ABSENT, type FindResult } from '../../lsm/table/table-reader.ts';
+import type { Lookup } from '../lookup.ts';
+import type { MemtableSet } from './memtable-set.ts';
 
 /** Rows beyond these limits go into the memtable at once. */
 const MAX_ROWS = 1024;

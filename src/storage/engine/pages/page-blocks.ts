@@ -1,11 +1,11 @@
-import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
-import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
-import { readExactlySync } from '../../../ports/file-io.js';
-import { Block, MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.js';
-import { decodeBlockUpTo, type TableIdentity } from '../../lsm/table/block-codec.js';
-import type { PrefixFilter } from '../../lsm/table/key-prefixes.js';
-import type { TableIndex } from '../../lsm/table/table-index.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
+import type { SyncDisk, SyncFile } from '../../../ports/disk.ts';
+import { readExactlySync } from '../../../ports/file-io.ts';
+import { Block, MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.ts';
+import { decodeBlockUpTo, type TableIdentity } from '../../lsm/table/block-codec.ts';
+import type { PrefixFilter } from '../../lsm/table/key-prefixes.ts';
+import type { TableIndex } from '../../lsm/table/table-index.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
 
 /** The memory for the decoded blocks of one page. */
 const MEMORY_BYTES = 8 * 1024 * 1024;

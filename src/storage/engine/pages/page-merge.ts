@@ -1,10 +1,10 @@
-import { compareRanges } from '../../../base/bytes.js';
-import { makeRowKey, MAX_USER_KEY_BYTES, writeSpace } from '../../lsm/row-key.js';
-import { RangePrefix } from '../../lsm/table/key-prefixes.js';
-import { RowBatchBuilder } from '../key-order/row-batch.js';
-import { PageDeclined, type AttachedTable, type PageBlocks } from './page-blocks.js';
-import type { Page, PageRequest } from './page-protocol.js';
-import { RunCursor } from './run-cursor.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import { makeRowKey, MAX_USER_KEY_BYTES, writeSpace } from '../../lsm/row-key.ts';
+import { RangePrefix } from '../../lsm/table/key-prefixes.ts';
+import { RowBatchBuilder } from '../key-order/row-batch.ts';
+import { PageDeclined, type AttachedTable, type PageBlocks } from './page-blocks.ts';
+import type { Page, PageRequest } from './page-protocol.ts';
+import { RunCursor } from './run-cursor.ts';
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 const NO_ROW = { valid: false, keyStart: 0, keyLength: 0, revision: 0, value: EMPTY, valueStart: 0, valueLength: 0 };

@@ -5,16 +5,16 @@
 // Pages are only a faster way to the same rows (rule pages-equal-cursors). Any page may be *declined*, and the scan
 // continues with cursors. Damage, slow devices and failed threads therefore need no handling of their own here.
 
-import { detour } from '../../../base/failpoints.js';
-import type { Logger } from '../../../base/logger.js';
-import type { BlockCache } from '../cache/block-cache.js';
-import { RowBatch, SPARE_ROWS } from '../key-order/row-batch.js';
-import type { ReadRowBatch } from '../key-order/row-batch-cursor.js';
-import type { ScanRange } from '../range-cursors.js';
-import type { TreeView } from '../tree/version-set.js';
-import type { PageRequest } from './page-protocol.js';
-import { PageThread, type PageThreadOptions } from './page-thread.js';
-import { RangeFrequencies } from './range-frequencies.js';
+import { detour } from '../../../base/failpoints.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { BlockCache } from '../cache/block-cache.ts';
+import { RowBatch, SPARE_ROWS } from '../key-order/row-batch.ts';
+import type { ReadRowBatch } from '../key-order/row-batch-cursor.ts';
+import type { ScanRange } from '../range-cursors.ts';
+import type { TreeView } from '../tree/version-set.ts';
+import type { PageRequest } from './page-protocol.ts';
+import { PageThread, type PageThreadOptions } from './page-thread.ts';
+import { RangeFrequencies } from './range-frequencies.ts';
 
 /** Each page seeks in all partitions again. A longer scan continues with cursors, which seek once and read ahead. */
 const MAX_PAGES = 3;

@@ -1,9 +1,9 @@
 // The messages between the main thread and a page reader's thread. The thread handles them in order.
 
-import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import type { StartThread } from '../../../ports/message-thread.js';
-import type { SharedTable } from '../jobs/sync-block-source.js';
-import type { BatchBounds, BatchLimits, PackedRows } from '../key-order/row-batch.js';
+import type { DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import type { StartThread } from '../../../ports/message-thread.ts';
+import type { SharedTable } from '../jobs/sync-block-source.ts';
+import type { BatchBounds, BatchLimits, PackedRows } from '../key-order/row-batch.ts';
 
 export interface PageRequest extends BatchBounds, BatchLimits {
   readonly spaces: readonly number[];

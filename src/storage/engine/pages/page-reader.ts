@@ -1,13 +1,13 @@
-import { CorruptionError } from '../../../base/errors.js';
-import { Keyring, NO_DIRECTORY_KEYS } from '../../../encoding/codec/keyring.js';
-import { DiskError, type SyncDisk } from '../../../ports/disk.js';
-import { readSpace } from '../../lsm/row-key.js';
-import { tableIdentity } from '../../lsm/table/block-codec.js';
-import { TableIndex } from '../../lsm/table/table-index.js';
-import type { SharedTable } from '../jobs/sync-block-source.js';
-import { PageBlocks, PageDeclined, type AttachedTable } from './page-blocks.js';
-import { PageMerge, type SortedRuns } from './page-merge.js';
-import type { Page, PageMessage, PageRequest } from './page-protocol.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import { Keyring, NO_DIRECTORY_KEYS } from '../../../encoding/codec/keyring.ts';
+import { DiskError, type SyncDisk } from '../../../ports/disk.ts';
+import { readSpace } from '../../lsm/row-key.ts';
+import { tableIdentity } from '../../lsm/table/block-codec.ts';
+import { TableIndex } from '../../lsm/table/table-index.ts';
+import type { SharedTable } from '../jobs/sync-block-source.ts';
+import { PageBlocks, PageDeclined, type AttachedTable } from './page-blocks.ts';
+import { PageMerge, type SortedRuns } from './page-merge.ts';
+import type { Page, PageMessage, PageRequest } from './page-protocol.ts';
 
 /** The work of a page reader's thread. It keeps the tables open between pages. */
 export class PageReader {

@@ -1,10 +1,10 @@
-import type { Clock, Timer } from '../../../ports/clock.js';
-import type { MessageThread } from '../../../ports/message-thread.js';
-import type { TableReader } from '../../lsm/table/table-reader.js';
-import { shareTable } from '../shared-scan.js';
-import type { TableStore } from '../tree/table-store.js';
-import type { TreeView } from '../tree/version-set.js';
-import type { Page, PageMessage, PageRequest, PageThreads } from './page-protocol.js';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import type { MessageThread } from '../../../ports/message-thread.ts';
+import type { TableReader } from '../../lsm/table/table-reader.ts';
+import { shareTable } from '../shared-scan.ts';
+import type { TableStore } from '../tree/table-store.ts';
+import type { TreeView } from '../tree/version-set.ts';
+import type { Page, PageMessage, PageRequest, PageThreads } from './page-protocol.ts';
 
 /** If the thread completes no page in such an interval, its waiting pages are declined. */
 const STALL_MS = 100;

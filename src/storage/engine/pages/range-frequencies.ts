@@ -1,9 +1,9 @@
-import { NO_BYTES } from '../../../base/bytes.js';
-import { LATEST, makeRowKey } from '../../lsm/row-key.js';
-import type { TableReader } from '../../lsm/table/table-reader.js';
-import { findTable } from '../../lsm/version/version.js';
-import type { PageHint, ScanRange } from '../range-cursors.js';
-import type { TreeView } from '../tree/version-set.js';
+import { NO_BYTES } from '../../../base/bytes.ts';
+import { LATEST, makeRowKey } from '../../lsm/row-key.ts';
+import type { TableReader } from '../../lsm/table/table-reader.ts';
+import { findTable } from '../../lsm/version/version.ts';
+import type { PageHint, ScanRange } from '../range-cursors.ts';
+import type { TreeView } from '../tree/version-set.ts';
 
 const BLOCK_BYTES = 4096;
 /** All counts are halved whenever scans have read this many times the capacity of the cache. */

@@ -1,10 +1,10 @@
-import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import { keyHead } from '../../lsm/key-head.js';
-import { LATEST, MAX_ROW_KEY_BYTES, readSpace, SPACE_BYTES } from '../../lsm/row-key.js';
-import { BlockCursor } from '../../lsm/table/block-cursor.js';
-import type { RangePrefix } from '../../lsm/table/key-prefixes.js';
-import { findTable } from '../../lsm/version/version.js';
-import type { AttachedTable, PageBlocks } from './page-blocks.js';
+import { compareBytes, compareRanges } from '../../../base/bytes.ts';
+import { keyHead } from '../../lsm/key-head.ts';
+import { LATEST, MAX_ROW_KEY_BYTES, readSpace, SPACE_BYTES } from '../../lsm/row-key.ts';
+import { BlockCursor } from '../../lsm/table/block-cursor.ts';
+import type { RangePrefix } from '../../lsm/table/key-prefixes.ts';
+import { findTable } from '../../lsm/version/version.ts';
+import type { AttachedTable, PageBlocks } from './page-blocks.ts';
 
 /**
  * Walks in one direction through the rows of one space in a sorted run: a level, or a table of level 0.

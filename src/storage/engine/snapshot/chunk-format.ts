@@ -1,11 +1,11 @@
-import { readUint32, writeUint32 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { formatsText, readsFormat } from '../../../base/versions.js';
-import { crc32c } from '../../../encoding/codec/crc32c.js';
-import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../../encoding/codec/varint.js';
-import { recordPayloadStart } from '../../lsm/record.js';
-import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES } from '../../lsm/row-key.js';
+import { readUint32, writeUint32 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { formatsText, readsFormat } from '../../../base/versions.ts';
+import { crc32c } from '../../../encoding/codec/crc32c.ts';
+import { MAX_VARINT_BYTES, VarintReader, writeVarint } from '../../../encoding/codec/varint.ts';
+import { recordPayloadStart } from '../../lsm/record.ts';
+import { MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES } from '../../lsm/row-key.ts';
 
 /**
  * A snapshot on its way to another node: the versions of one replica's rows in row order, newest

@@ -1,6 +1,6 @@
-import { readUint32 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { BODY_LENGTH_AT, CHUNK_HEADER_BYTES } from './chunk-format.js';
+import { readUint32 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { BODY_LENGTH_AT, CHUNK_HEADER_BYTES } from './chunk-format.ts';
 
 /** Above the size of any chunk: a chunk has at least one entry, however large. */
 const MAX_CHUNK_BYTES = 32 << 20;

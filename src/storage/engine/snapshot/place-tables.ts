@@ -1,7 +1,7 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { levelScore, type Compaction, type CompactionLimits } from '../../lsm/compaction/picker.js';
-import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
-import { MAX_LEVELS, overlapping, type Version } from '../../lsm/version/version.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { levelScore, type Compaction, type CompactionLimits } from '../../lsm/compaction/picker.ts';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.ts';
+import { MAX_LEVELS, overlapping, type Version } from '../../lsm/version/version.ts';
 
 /**
  * Chooses the level for new tables whose rows are in no other table, as those of a new replica are.

@@ -1,20 +1,20 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { Version } from '../../lsm/version/version.js';
-import type { GroupState, VersionEdit } from '../../lsm/version/version-edit.js';
-import type { BuildSnapshotTableOutput } from '../jobs/build-snapshot-table.js';
-import type { CompactionSliceInput, CompactionSliceOutput } from '../jobs/compaction-slice.js';
-import { EngineClosing } from '../retry.js';
-import type { Compactor } from '../tree/compactor.js';
-import type { TreeContext } from '../tree/tree-context.js';
-import { makeTablesDurable } from '../tree/durable-tables.js';
-import type { OpenTable } from '../tree/table-store.js';
-import type { BatchBuffers } from './batch-buffers.js';
-import { readChunkHeader, type ChunkPosition } from './chunk-format.js';
-import { placeTables } from './place-tables.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { Version } from '../../lsm/version/version.ts';
+import type { GroupState, VersionEdit } from '../../lsm/version/version-edit.ts';
+import type { BuildSnapshotTableOutput } from '../jobs/build-snapshot-table.ts';
+import type { CompactionSliceInput, CompactionSliceOutput } from '../jobs/compaction-slice.ts';
+import { EngineClosing } from '../retry.ts';
+import type { Compactor } from '../tree/compactor.ts';
+import type { TreeContext } from '../tree/tree-context.ts';
+import { makeTablesDurable } from '../tree/durable-tables.ts';
+import type { OpenTable } from '../tree/table-store.ts';
+import type { BatchBuffers } from './batch-buffers.ts';
+import { readChunkHeader, type ChunkPosition } from './chunk-format.ts';
+import { placeTables } from './place-tables.ts';
 
 export interface ReplicaImportContext extends TreeContext {
   readonly compactor: Compactor;

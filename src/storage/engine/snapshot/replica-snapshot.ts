@@ -1,17 +1,17 @@
-import { assert } from '../../../base/assert.js';
-import { equalRanges } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import { DropRules } from '../../lsm/compaction/drop-rules.js';
-import { hasHistory, MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.js';
-import type { Clock, Timer } from '../../../ports/clock.js';
-import { EngineCursor } from '../engine-cursor.js';
-import type { MemtableSet } from '../memtables/memtable-set.js';
-import type { History, RevisionPin } from '../tree/history.js';
-import type { VersionSet } from '../tree/version-set.js';
-import { nextTurn, SLICE_MS } from '../../../ports/slice.js';
-import { ChunkWriter, type ChunkPosition } from './chunk-format.js';
+import { assert } from '../../../base/assert.ts';
+import { equalRanges } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import { DropRules } from '../../lsm/compaction/drop-rules.ts';
+import { hasHistory, MAX_ROW_KEY_BYTES, REPLICA_ID_BYTES, replicaStart } from '../../lsm/row-key.ts';
+import type { Clock, Timer } from '../../../ports/clock.ts';
+import { EngineCursor } from '../engine-cursor.ts';
+import type { MemtableSet } from '../memtables/memtable-set.ts';
+import type { History, RevisionPin } from '../tree/history.ts';
+import type { VersionSet } from '../tree/version-set.ts';
+import { nextTurn, SLICE_MS } from '../../../ports/slice.ts';
+import { ChunkWriter, type ChunkPosition } from './chunk-format.ts';
 
 export interface ReplicaSnapshotRequest {
   readonly replicaId: number;

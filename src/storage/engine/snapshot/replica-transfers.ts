@@ -1,7 +1,7 @@
-import { EngineClosing } from '../retry.js';
-import { BatchBuffers } from './batch-buffers.js';
-import { ReplicaImporter, type ReplicaImportContext } from './replica-importer.js';
-import { ReplicaSnapshot, type ReplicaSnapshotContext, type ReplicaSnapshotRequest } from './replica-snapshot.js';
+import { EngineClosing } from '../retry.ts';
+import { BatchBuffers } from './batch-buffers.ts';
+import { ReplicaImporter, type ReplicaImportContext } from './replica-importer.ts';
+import { ReplicaSnapshot, type ReplicaSnapshotContext, type ReplicaSnapshotRequest } from './replica-snapshot.ts';
 
 /** The input of one table, uncompressed. An import has two of these in memory. */
 const MAX_BATCH_BYTES = 16 * 1024 * 1024;

@@ -1,17 +1,17 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { replicaStart } from '../../lsm/row-key.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import { newDamageNote } from '../damage/read-errors.js';
-import type { SplitOutput, SplitSliceInput, SplitSliceOutput } from '../jobs/split-slice.js';
-import { EngineClosing } from '../retry.js';
-import { shareTable } from '../shared-scan.js';
-import { placeTables } from '../snapshot/place-tables.js';
-import type { Compactor } from '../tree/compactor.js';
-import type { CompactorContext, TreeContext } from '../tree/tree-context.js';
-import { makeTablesDurable } from '../tree/durable-tables.js';
-import type { OpenTable } from '../tree/table-store.js';
-import { replicaBytes, tablesOfReplica } from './replica-tables.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { replicaStart } from '../../lsm/row-key.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import { newDamageNote } from '../damage/read-errors.ts';
+import type { SplitOutput, SplitSliceInput, SplitSliceOutput } from '../jobs/split-slice.ts';
+import { EngineClosing } from '../retry.ts';
+import { shareTable } from '../shared-scan.ts';
+import { placeTables } from '../snapshot/place-tables.ts';
+import type { Compactor } from '../tree/compactor.ts';
+import type { CompactorContext, TreeContext } from '../tree/tree-context.ts';
+import { makeTablesDurable } from '../tree/durable-tables.ts';
+import type { OpenTable } from '../tree/table-store.ts';
+import { replicaBytes, tablesOfReplica } from './replica-tables.ts';
 
 export interface ChildTablesContext
   extends TreeContext, Pick<CompactorContext, 'damage' | 'urgentLevel0Tables' | 'flushSpaceBytes'> {

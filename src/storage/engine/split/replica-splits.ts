@@ -1,12 +1,12 @@
 // What a split of partitions needs from the engine: the sizes of replicas, their copy, and the exchange for the children.
 
-import { makeRowKey, spaceOf } from '../../lsm/row-key.js';
-import type { GroupState } from '../../lsm/version/version-edit.js';
-import { unusedReplicas } from '../../lsm/version/version.js';
-import { ChildTables, type ChildTablesContext, type ParentReplica } from './child-tables.js';
-import { replicaBytes } from './replica-tables.js';
-import { sampleVersions, type SampledVersion } from './sample-versions.js';
-import type { VersionSet } from '../tree/version-set.js';
+import { makeRowKey, spaceOf } from '../../lsm/row-key.ts';
+import type { GroupState } from '../../lsm/version/version-edit.ts';
+import { unusedReplicas } from '../../lsm/version/version.ts';
+import { ChildTables, type ChildTablesContext, type ParentReplica } from './child-tables.ts';
+import { replicaBytes } from './replica-tables.ts';
+import { sampleVersions, type SampledVersion } from './sample-versions.ts';
+import type { VersionSet } from '../tree/version-set.ts';
 
 export class ReplicaSplits {
   readonly #context: ChildTablesContext;

@@ -1,8 +1,8 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { LATEST, replicaStart } from '../../lsm/row-key.js';
-import type { TableIndex } from '../../lsm/table/table-index.js';
-import type { OpenTable } from '../tree/table-store.js';
-import type { TreeView } from '../tree/version-set.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { LATEST, replicaStart } from '../../lsm/row-key.ts';
+import type { TableIndex } from '../../lsm/table/table-index.ts';
+import type { OpenTable } from '../tree/table-store.ts';
+import type { TreeView } from '../tree/version-set.ts';
 
 /** The tables of each level that may have rows of the replica after the row `after`. */
 export function tablesOfReplica(

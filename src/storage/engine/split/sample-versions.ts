@@ -1,11 +1,11 @@
-import { copyBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import { TableCursor } from '../../lsm/cursors/table-cursor.js';
-import { readReplicaId, replicaStart } from '../../lsm/row-key.js';
-import type { TableReader } from '../../lsm/table/table-reader.js';
-import { GOLDEN_RATIO } from '../jobs/sample-garbage.js';
-import type { TreeView } from '../tree/version-set.js';
-import { blocksBetween, tablesOfReplica } from './replica-tables.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import { TableCursor } from '../../lsm/cursors/table-cursor.ts';
+import { readReplicaId, replicaStart } from '../../lsm/row-key.ts';
+import type { TableReader } from '../../lsm/table/table-reader.ts';
+import { GOLDEN_RATIO } from '../jobs/sample-garbage.ts';
+import type { TreeView } from '../tree/version-set.ts';
+import { blocksBetween, tablesOfReplica } from './replica-tables.ts';
 
 export interface SampledVersion {
   readonly rowKey: Uint8Array;

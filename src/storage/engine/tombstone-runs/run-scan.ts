@@ -1,11 +1,11 @@
-import { copyBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../../lsm/cursor.js';
-import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.js';
-import { LATEST, MAX_USER_KEY_BYTES, replicaOf } from '../../lsm/row-key.js';
-import type { ScanRange } from '../range-cursors.js';
-import type { VersionSet } from '../tree/version-set.js';
-import { farEnd, type PendingRun, type TombstoneRuns } from './tombstone-runs.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../../lsm/cursor.ts';
+import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.ts';
+import { LATEST, MAX_USER_KEY_BYTES, replicaOf } from '../../lsm/row-key.ts';
+import type { ScanRange } from '../range-cursors.ts';
+import type { VersionSet } from '../tree/version-set.ts';
+import { farEnd, type PendingRun, type TombstoneRuns } from './tombstone-runs.ts';
 
 export interface TombstoneRunLimits {
   /** A scan looks up known runs each time that it has passed this many absent keys. */

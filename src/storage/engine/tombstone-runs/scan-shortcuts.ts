@@ -1,9 +1,9 @@
-import { copyBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.js';
-import type { ScanRange } from '../range-cursors.js';
-import { farEnd, isBeyondKey } from './tombstone-runs.js';
-import { RunScan, type RunScanContext } from './run-scan.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.ts';
+import type { ScanRange } from '../range-cursors.ts';
+import { farEnd, isBeyondKey } from './tombstone-runs.ts';
+import { RunScan, type RunScanContext } from './run-scan.ts';
 
 /**
  * Lets one scan skip runs of deleted and expired keys. The scan seeks over known runs. In a long unknown run, it

@@ -15,10 +15,10 @@
  *
  * run-scan.ts finds runs, and scan-shortcuts.ts uses them. They are only in memory.
  */
-import { compareBytes, compareRanges, copyBytes } from '../../../base/bytes.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { Clock } from '../../../ports/clock.js';
+import { compareBytes, compareRanges, copyBytes } from '../../../base/bytes.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Clock } from '../../../ports/clock.ts';
 
 /** Beyond this the shortest run is forgotten. */
 const MAX_RUNS = 64;

@@ -2,8 +2,8 @@
 // because one compaction of level 0 removes half of it, and the rate would swing with every such compaction. So writes
 // are paced at the rate at which compactions have reduced the backlog, and the backlog only corrects that rate a little.
 
-import type { Clock } from '../../../ports/clock.js';
-import type { Level0Limits } from '../engine-options.js';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Level0Limits } from '../engine-options.ts';
 
 /** The rate is a mean over about this many tables, which covers several compactions of level 0. */
 const MEAN_TABLES = 48;

@@ -1,22 +1,22 @@
-import { canRun } from '../../lsm/compaction/detours.js';
-import { backlogTables, mostOutputBytes, type Compaction } from '../../lsm/compaction/picker.js';
-import { rowRangesOf } from '../../lsm/compaction/older-rows.js';
-import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
-import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
-import { intactRuns, type Hole } from '../damage/holes.js';
-import { newDamageNote, type DamageNote } from '../damage/read-errors.js';
-import type { CompactionSliceInput, CompactionSliceOutput } from '../jobs/compaction-slice.js';
-import type { SharedTable } from '../jobs/sync-block-source.js';
-import { shareTable } from '../shared-scan.js';
-import type { CompactorContext } from './tree-context.js';
-import { makeTablesDurable } from './durable-tables.js';
-import { shareOutside, tablesOutside } from './outside-tables.js';
-import type { OpenTable } from './table-store.js';
-import type { TreeView } from './version-set.js';
+import { canRun } from '../../lsm/compaction/detours.ts';
+import { backlogTables, mostOutputBytes, type Compaction } from '../../lsm/compaction/picker.ts';
+import { rowRangesOf } from '../../lsm/compaction/older-rows.ts';
+import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.ts';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.ts';
+import { MAX_LEVELS, overlapping } from '../../lsm/version/version.ts';
+import { intactRuns, type Hole } from '../damage/holes.ts';
+import { newDamageNote, type DamageNote } from '../damage/read-errors.ts';
+import type { CompactionSliceInput, CompactionSliceOutput } from '../jobs/compaction-slice.ts';
+import type { SharedTable } from '../jobs/sync-block-source.ts';
+import { shareTable } from '../shared-scan.ts';
+import type { CompactorContext } from './tree-context.ts';
+import { makeTablesDurable } from './durable-tables.ts';
+import { shareOutside, tablesOutside } from './outside-tables.ts';
+import type { OpenTable } from './table-store.ts';
+import type { TreeView } from './version-set.ts';
 
 /** Ends a merge because of `Compactor.defer`. */
 export class CompactionDeferred extends Error {}

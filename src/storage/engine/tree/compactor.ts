@@ -1,26 +1,26 @@
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import type { Compaction } from '../../lsm/compaction/picker.js';
-import { drainLevel0, pickAround, planRemoval } from '../../lsm/compaction/detours.js';
-import { FullCompaction } from '../../lsm/compaction/full-compaction.js';
-import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
-import { backlogTables, deadTables, mostOutputBytes } from '../../lsm/compaction/picker.js';
-import { CairnError } from '../../../base/errors.js';
-import { Semaphore } from '../../../base/semaphore.js';
-import type { TableProperties } from '../../lsm/table/properties.js';
-import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
-import type { Version } from '../../lsm/version/version.js';
-import { isOutOfSpace } from '../../../ports/disk.js';
-import { isCorruption } from '../damage/read-errors.js';
-import { EngineClosing, isMoreSpace } from '../retry.js';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
+import type { Compaction } from '../../lsm/compaction/picker.ts';
+import { drainLevel0, pickAround, planRemoval } from '../../lsm/compaction/detours.ts';
+import { FullCompaction } from '../../lsm/compaction/full-compaction.ts';
+import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.ts';
+import { backlogTables, deadTables, mostOutputBytes } from '../../lsm/compaction/picker.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import type { TableProperties } from '../../lsm/table/properties.ts';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.ts';
+import type { Version } from '../../lsm/version/version.ts';
+import { isOutOfSpace } from '../../../ports/disk.ts';
+import { isCorruption } from '../damage/read-errors.ts';
+import { EngineClosing, isMoreSpace } from '../retry.ts';
 import {
   CompactionDeferred,
   CompactionRunner,
   type CompactionWork,
   type RunOptions,
   type TablePatch,
-} from './compaction-runner.js';
-import type { CompactorContext } from './tree-context.js';
-import type { TreeView } from './version-set.js';
+} from './compaction-runner.ts';
+import type { CompactorContext } from './tree-context.ts';
+import type { TreeView } from './version-set.ts';
 
 /**
  * A table is rewritten when a quarter of it is garbage, which exceeds the normal space amplification of the levels. It

@@ -1,7 +1,7 @@
-import type { TableFile } from '../../lsm/version/table-file.js';
-import type { Disk } from '../../../ports/disk.js';
-import type { Retry } from '../retry.js';
-import type { TableStore } from './table-store.js';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import type { Disk } from '../../../ports/disk.ts';
+import type { Retry } from '../retry.ts';
+import type { TableStore } from './table-store.ts';
 
 export interface DurableTablesContext {
   readonly disk: Disk;

@@ -1,10 +1,10 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { LinkedList } from '../../../base/linked-list.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import type { EngineOptions } from '../engine-options.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { VersionSet } from './version-set.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { LinkedList } from '../../../base/linked-list.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
+import type { EngineOptions } from '../engine-options.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { VersionSet } from './version-set.ts';
 
 type HistoryOptions = Pick<EngineOptions, 'historyWindowMs' | 'keepFrom' | 'nowRevision' | 'clock'>;
 

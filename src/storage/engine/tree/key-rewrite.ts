@@ -6,18 +6,18 @@
  * writes are slowed down, and never takes the disk space that flushes need. All new tables use the current key, so the
  * set of old tables only shrinks.
  */
-import { isOutOfSpace } from '../../../ports/disk.js';
-import type { KeyId } from '../../../base/key-id.js';
-import type { Logger } from '../../../base/logger.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { canRun } from '../../lsm/compaction/detours.js';
-import { pickForLevel0, planRewrite, type Compaction } from '../../lsm/compaction/picker.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
-import { isCorruption } from '../damage/read-errors.js';
-import type { Manifest } from '../manifest/manifest.js';
-import { EngineClosing } from '../retry.js';
-import type { Compactor } from './compactor.js';
-import type { CompactorContext } from './tree-context.js';
+import { isOutOfSpace } from '../../../ports/disk.ts';
+import type { KeyId } from '../../../base/key-id.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { canRun } from '../../lsm/compaction/detours.ts';
+import { pickForLevel0, planRewrite, type Compaction } from '../../lsm/compaction/picker.ts';
+import type { TableFile } from '../../lsm/version/table-file.ts';
+import { isCorruption } from '../damage/read-errors.ts';
+import type { Manifest } from '../manifest/manifest.ts';
+import { EngineClosing } from '../retry.ts';
+import type { Compactor } from './compactor.ts';
+import type { CompactorContext } from './tree-context.ts';
 
 export interface KeyRewriteContext extends Pick<
   CompactorContext,

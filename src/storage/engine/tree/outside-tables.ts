@@ -2,14 +2,14 @@
 // depends on other tables: they may hold a newer version of the row, or an older version that a tombstone must keep
 // hiding. This file finds these *outside tables*, which overlap the purge's inputs but are not rewritten.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { tablesOverlap, type TableFile } from '../../lsm/version/table-file.js';
-import { findTable } from '../../lsm/version/version.js';
-import type { DamageNote } from '../damage/read-errors.js';
-import type { MergedTables } from '../jobs/compaction-slice.js';
-import { shareTable } from '../shared-scan.js';
-import type { OpenTable, TableStore } from './table-store.js';
-import type { TreeView } from './version-set.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { tablesOverlap, type TableFile } from '../../lsm/version/table-file.ts';
+import { findTable } from '../../lsm/version/version.ts';
+import type { DamageNote } from '../damage/read-errors.ts';
+import type { MergedTables } from '../jobs/compaction-slice.ts';
+import { shareTable } from '../shared-scan.ts';
+import type { OpenTable, TableStore } from './table-store.ts';
+import type { TreeView } from './version-set.ts';
 
 /**
  * Returns the tables of a level that overlap `table`. Sorted levels use a binary search, because a purge calls this

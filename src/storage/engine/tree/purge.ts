@@ -6,17 +6,17 @@
 // A pass samples every table, which is wasted on a disk full of live data. So passes that free nothing become rarer,
 // until there is a sign of new garbage.
 
-import type { Revision } from '../../../base/times.js';
-import { planLevel, planRewrite, type Compaction } from '../../lsm/compaction/picker.js';
-import { splitCompaction } from '../../lsm/compaction/subcompactions.js';
-import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
-import { isOutOfSpace } from '../../../ports/disk.js';
-import { isCorruption, newDamageNote } from '../damage/read-errors.js';
-import { EngineClosing } from '../retry.js';
-import { shareTable } from '../shared-scan.js';
-import type { Compactor } from './compactor.js';
-import type { CompactorContext } from './tree-context.js';
-import { shareOutside, overlappingTables, tablesOutside } from './outside-tables.js';
+import type { Revision } from '../../../base/times.ts';
+import { planLevel, planRewrite, type Compaction } from '../../lsm/compaction/picker.ts';
+import { splitCompaction } from '../../lsm/compaction/subcompactions.ts';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.ts';
+import { isOutOfSpace } from '../../../ports/disk.ts';
+import { isCorruption, newDamageNote } from '../damage/read-errors.ts';
+import { EngineClosing } from '../retry.ts';
+import { shareTable } from '../shared-scan.ts';
+import type { Compactor } from './compactor.ts';
+import type { CompactorContext } from './tree-context.ts';
+import { shareOutside, overlappingTables, tablesOutside } from './outside-tables.ts';
 
 /** A table with less garbage than this is not rewritten. */
 const MIN_GARBAGE_SHARE = 1 / 32;

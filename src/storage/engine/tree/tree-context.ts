@@ -1,16 +1,16 @@
-import type { TableOptions } from '../../lsm/table/table-builder.js';
-import type { CompactionLimits } from '../../lsm/compaction/picker.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Disk } from '../../../ports/disk.js';
-import type { Executor } from '../../../ports/executor.js';
-import type { TableDamage } from '../damage/table-damage.js';
-import type { EngineJobs } from '../jobs/jobs.js';
-import type { Retry } from '../retry.js';
-import type { CompactionPace } from './compaction-pace.js';
-import type { History } from './history.js';
-import type { TableStore } from './table-store.js';
-import type { VersionSet } from './version-set.js';
-import type { DiskSpace } from '../../space/disk-space.js';
+import type { TableOptions } from '../../lsm/table/table-builder.ts';
+import type { CompactionLimits } from '../../lsm/compaction/picker.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { Disk } from '../../../ports/disk.ts';
+import type { Executor } from '../../../ports/executor.ts';
+import type { TableDamage } from '../damage/table-damage.ts';
+import type { EngineJobs } from '../jobs/jobs.ts';
+import type { Retry } from '../retry.ts';
+import type { CompactionPace } from './compaction-pace.ts';
+import type { History } from './history.ts';
+import type { TableStore } from './table-store.ts';
+import type { VersionSet } from './version-set.ts';
+import type { DiskSpace } from '../../space/disk-space.ts';
 
 /** What compactions and imports of replicas share. */
 export interface TreeContext {

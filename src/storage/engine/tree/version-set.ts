@@ -1,13 +1,13 @@
-import { assert, AssertionFailure } from '../../../base/assert.js';
-import { failpoint } from '../../../base/failpoints.js';
-import { Semaphore } from '../../../base/semaphore.js';
-import { isOutOfSpace } from '../../../ports/disk.js';
-import { totalBytes } from '../../lsm/version/table-file.js';
-import { applyEdit, type Version } from '../../lsm/version/version.js';
-import type { VersionEdit } from '../../lsm/version/version-edit.js';
-import type { Manifest } from '../manifest/manifest.js';
-import { EngineClosing, isTransient, type Retry } from '../retry.js';
-import type { OpenTable, TableStore } from './table-store.js';
+import { assert, AssertionFailure } from '../../../base/assert.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import { isOutOfSpace } from '../../../ports/disk.ts';
+import { totalBytes } from '../../lsm/version/table-file.ts';
+import { applyEdit, type Version } from '../../lsm/version/version.ts';
+import type { VersionEdit } from '../../lsm/version/version-edit.ts';
+import type { Manifest } from '../manifest/manifest.ts';
+import { EngineClosing, isTransient, type Retry } from '../retry.ts';
+import type { OpenTable, TableStore } from './table-store.ts';
 
 /**
  * The manifest reserves this many file numbers at a time, so that none is used again after a crash.

@@ -3,8 +3,8 @@
 // is in the way, after the older tables below it have moved down too. Each step is an ordinary compaction, and keeps
 // newer versions above older versions. The steps come to an end, because each step moves rows to a deeper level.
 
-import type { TableFile } from '../version/table-file.js';
-import { MAX_LEVELS, type Version } from '../version/version.js';
+import type { TableFile } from '../version/table-file.ts';
+import { MAX_LEVELS, type Version } from '../version/version.ts';
 import {
   levelScore,
   mostOutputBytes,
@@ -13,7 +13,7 @@ import {
   planRewrite,
   type Compaction,
   type CompactionLimits,
-} from './picker.js';
+} from './picker.ts';
 
 /** File numbers. */
 type Quarantined = ReadonlySet<number>;

@@ -1,5 +1,5 @@
-import type { Revision } from '../../../base/times.js';
-import { isAbsentAt } from '../record.js';
+import type { Revision } from '../../../base/times.ts';
+import { isAbsentAt } from '../record.ts';
 
 /**
  * Decides which versions a merge keeps. Call `startRow` for each row, then `keeps` for its

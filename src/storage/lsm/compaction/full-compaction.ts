@@ -5,13 +5,13 @@
 // So it passes over the levels once, from the top, and over each level in row order. Rows only move down, so no old row
 // gets behind the pass. A table that has only later writes is skipped (rule manual-compactions-end).
 
-import { compareBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { TableProperties } from '../table/properties.js';
-import type { TableFile } from '../version/table-file.js';
-import type { Version } from '../version/version.js';
-import { olderTables } from './garbage.js';
-import { planLevel0, planDown, planRewrite, type Compaction } from './picker.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { TableProperties } from '../table/properties.ts';
+import type { TableFile } from '../version/table-file.ts';
+import type { Version } from '../version/version.ts';
+import { olderTables } from './garbage.ts';
+import { planLevel0, planDown, planRewrite, type Compaction } from './picker.ts';
 
 export class FullCompaction {
   readonly #firstTables: ReadonlySet<number>;

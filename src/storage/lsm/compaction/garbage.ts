@@ -1,9 +1,9 @@
-import type { Revision } from '../../../base/times.js';
-import type { TableProperties } from '../table/properties.js';
-import { tablesOverlap, type TableFile } from '../version/table-file.js';
-import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
-import { canRun } from './detours.js';
-import { planLevel0, planDown, planRewrite, type Compaction } from './picker.js';
+import type { Revision } from '../../../base/times.ts';
+import type { TableProperties } from '../table/properties.ts';
+import { tablesOverlap, type TableFile } from '../version/table-file.ts';
+import { MAX_LEVELS, overlapping, type Version } from '../version/version.ts';
+import { canRun } from './detours.ts';
+import { planLevel0, planDown, planRewrite, type Compaction } from './picker.ts';
 
 type Garbage = Pick<
   TableProperties,

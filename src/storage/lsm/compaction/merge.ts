@@ -1,10 +1,10 @@
-import { compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { hasHistory, LATEST, MAX_ROW_KEY_BYTES, readReplicaId, SPACE_BYTES } from '../row-key.js';
-import { DropRules } from './drop-rules.js';
-import type { OlderRows } from './older-rows.js';
-import { NO_VERSION, type OutsideVersions } from './outside-versions.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { hasHistory, LATEST, MAX_ROW_KEY_BYTES, readReplicaId, SPACE_BYTES } from '../row-key.ts';
+import { DropRules } from './drop-rules.ts';
+import type { OlderRows } from './older-rows.ts';
+import { NO_VERSION, type OutsideVersions } from './outside-versions.ts';
 
 /** Receives the versions that are kept: a table builder. */
 export interface MergeTarget {

@@ -1,5 +1,5 @@
-import { compareRanges } from '../../../base/bytes.js';
-import type { TableFile } from '../version/table-file.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import type { TableFile } from '../version/table-file.ts';
 
 /** A run of rows, both ends inclusive. */
 export interface RowRange {

@@ -1,7 +1,7 @@
-import { compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { hasHistory, LATEST } from '../row-key.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { hasHistory, LATEST } from '../row-key.ts';
 
 export const NO_VERSION: Revision = -1;
 /** A seek reads a block of each level, so a short distance is cheaper to walk. */

@@ -1,7 +1,7 @@
-import { compareBytes } from '../../../base/bytes.js';
-import { SPACE_BYTES, readReplicaId } from '../row-key.js';
-import { tablesOverlap, totalBytes, type TableFile } from '../version/table-file.js';
-import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { SPACE_BYTES, readReplicaId } from '../row-key.ts';
+import { tablesOverlap, totalBytes, type TableFile } from '../version/table-file.ts';
+import { MAX_LEVELS, overlapping, type Version } from '../version/version.ts';
 
 /** A higher weight keeps level 0 further from its limit, but its smaller compactions raise write amplification. */
 const OVERFLOW_WEIGHT = 1 / 2;

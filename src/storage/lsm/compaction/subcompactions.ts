@@ -1,4 +1,4 @@
-import type { Compaction } from './picker.js';
+import type { Compaction } from './picker.ts';
 
 /** Each subcompaction ends with a table that is not full, so smaller subcompactions would leave many small tables. */
 const MIN_TABLES = 3;

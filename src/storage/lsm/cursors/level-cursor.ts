@@ -1,11 +1,11 @@
-import { assert } from '../../../base/assert.js';
-import { binarySearch } from '../../../base/binary-search.js';
-import { compareBytes, NO_BYTES } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { LoadBatch } from '../load-batch.js';
-import type { TableReader } from '../table/table-reader.js';
-import { TableCursor } from './table-cursor.js';
+import { assert } from '../../../base/assert.ts';
+import { binarySearch } from '../../../base/binary-search.ts';
+import { compareBytes, NO_BYTES } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { LoadBatch } from '../load-batch.ts';
+import type { TableReader } from '../table/table-reader.ts';
+import { TableCursor } from './table-cursor.ts';
 
 /**
  * Reads the tables of one level, which are sorted and don't overlap, as one run. It makes a table's

@@ -1,10 +1,10 @@
-import { assert } from '../../../base/assert.js';
-import { compareRanges, copyBytes, NO_BYTES } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { keyHead } from '../key-head.js';
-import { LoadBatch } from '../load-batch.js';
-import { retainRecord } from '../record-copy.js';
+import { assert } from '../../../base/assert.ts';
+import { compareRanges, copyBytes, NO_BYTES } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { keyHead } from '../key-head.ts';
+import { LoadBatch } from '../load-batch.ts';
+import { retainRecord } from '../record-copy.ts';
 
 export const FORWARD = 1;
 export const BACKWARD = -1;

@@ -1,7 +1,7 @@
-import { assert } from '../../../base/assert.js';
-import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
+import { assert } from '../../../base/assert.ts';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
 
 /**
  * Merges a source in memory, the top, with an older one, the base, for a reader at a revision.

@@ -1,11 +1,11 @@
-import { assert } from '../../../base/assert.js';
-import { compareBytes, copyBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { LoadBatch } from '../load-batch.js';
-import type { Block } from '../table/block.js';
-import { BlockCursor } from '../table/block-cursor.js';
-import type { TableReader } from '../table/table-reader.js';
+import { assert } from '../../../base/assert.ts';
+import { compareBytes, copyBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { LoadBatch } from '../load-batch.ts';
+import type { Block } from '../table/block.ts';
+import { BlockCursor } from '../table/block-cursor.ts';
+import type { TableReader } from '../table/table-reader.ts';
 
 /** The readahead grows with the blocks that a cursor has passed, so that a short range reads no block in vain. */
 const MAX_READAHEAD_BLOCKS = 16;

@@ -1,8 +1,8 @@
-import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { LATEST, readSpace, SPACE_BYTES, writeSpace } from '../row-key.js';
-import { FORWARD, MergingCursor, type Direction, type SeekKind } from './merging-cursor.js';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { LATEST, readSpace, SPACE_BYTES, writeSpace } from '../row-key.ts';
+import { FORWARD, MergingCursor, type Direction, type SeekKind } from './merging-cursor.ts';
 
 /**
  * The versions of several spaces (row-key.ts), merged in the order of their keys. Only keys in

@@ -1,13 +1,13 @@
-import { assert } from '../../../base/assert.js';
-import { compareRanges, copyBytes, NO_BYTES } from '../../../base/bytes.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { KeyBuffer } from '../key-buffer.js';
-import { isAbsentAt, recordExpiresAt } from '../record.js';
-import { retainRecord } from '../record-copy.js';
-import { LATEST } from '../row-key.js';
-import type { SeekKind } from './merging-cursor.js';
+import { assert } from '../../../base/assert.ts';
+import { compareRanges, copyBytes, NO_BYTES } from '../../../base/bytes.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { KeyBuffer } from '../key-buffer.ts';
+import { isAbsentAt, recordExpiresAt } from '../record.ts';
+import { retainRecord } from '../record-copy.ts';
+import { LATEST } from '../row-key.ts';
+import type { SeekKind } from './merging-cursor.ts';
 
 export interface VisibleOptions {
   /** Only versions at or below this revision count. */

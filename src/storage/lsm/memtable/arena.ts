@@ -1,5 +1,5 @@
-import { arenaWords, entriesStart } from './layout.js';
-import { SearchKey } from './search-key.js';
+import { arenaWords, entriesStart } from './layout.ts';
+import { SearchKey } from './search-key.ts';
 
 /** The buffer's two views and the ends of its free space; see layout.ts. One thread writes it. */
 export class Arena {

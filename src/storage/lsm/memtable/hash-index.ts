@@ -1,5 +1,5 @@
-import type { Arena } from './arena.js';
-import { HEADER_WORDS, indexSlots, maxRows } from './layout.js';
+import type { Arena } from './arena.ts';
+import { HEADER_WORDS, indexSlots, maxRows } from './layout.ts';
 
 /** The cache lines of this many keys stay in the CPU's second-level cache. */
 const MAX_PREFETCHED = 256;

@@ -7,14 +7,14 @@
 // Every move returns true, which in a `Cursor` means that no block has to be loaded. `valid` tells whether the move has
 // found a row.
 
-import { assert } from '../../../base/assert.js';
-import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { LATEST, SPACE_BYTES } from '../row-key.js';
-import { NO_LEAF, type RowOrder } from './key-order.js';
-import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
-import { recordWord, VersionChains } from './version-chains.js';
+import { assert } from '../../../base/assert.ts';
+import { compareBytes, compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { LATEST, SPACE_BYTES } from '../row-key.ts';
+import { NO_LEAF, type RowOrder } from './key-order.ts';
+import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.ts';
+import { recordWord, VersionChains } from './version-chains.ts';
 
 /** Limits how many unneeded rows a range prefetches. */
 const ROWS_AHEAD = 32;

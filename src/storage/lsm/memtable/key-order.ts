@@ -1,7 +1,7 @@
-import { MAX_USER_KEY_BYTES, readSpace, SPACE_BYTES } from '../row-key.js';
-import type { Arena } from './arena.js';
-import { ROW_HEADER_WORDS, WORD_BYTES, wordsFor } from './layout.js';
-import { recordWord } from './version-chains.js';
+import { MAX_USER_KEY_BYTES, readSpace, SPACE_BYTES } from '../row-key.ts';
+import type { Arena } from './arena.ts';
+import { ROW_HEADER_WORDS, WORD_BYTES, wordsFor } from './layout.ts';
+import { recordWord } from './version-chains.ts';
 
 const LEAF_ROWS = 256;
 /** Skipping this many irrelevant entries costs about as much as inserting one row into the order. */

@@ -1,4 +1,4 @@
-import { AssertionFailure } from '../../../base/assert.js';
+import { AssertionFailure } from '../../../base/assert.ts';
 
 /**
  * A memtable's arena is one SharedArrayBuffer, addressed in words of 4 bytes. Handles and links are

@@ -1,10 +1,10 @@
-import { assert } from '../../../base/assert.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import type { Arena } from './arena.js';
-import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
-import type { RowTree } from './row-tree.js';
-import { recordWord, type VersionChains } from './version-chains.js';
+import { assert } from '../../../base/assert.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import type { Arena } from './arena.ts';
+import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.ts';
+import type { RowTree } from './row-tree.ts';
+import { recordWord, type VersionChains } from './version-chains.ts';
 
 /**
  * Iterates over the rows in the tree and the versions in their chains. Rows and versions never move, but an insert

@@ -1,10 +1,10 @@
-import { assert, AssertionFailure } from '../../../base/assert.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import type { Revision } from '../../../base/times.js';
-import { isTombstone } from '../record.js';
-import { INDEXES, MAX_USER_KEY_BYTES, namespaceOf, SPACE_BYTES, spaceHasHistory, USER_DATA } from '../row-key.js';
-import { Arena } from './arena.js';
-import { HashIndex, type PrefetchList } from './hash-index.js';
+import { assert, AssertionFailure } from '../../../base/assert.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import type { Revision } from '../../../base/times.ts';
+import { isTombstone } from '../record.ts';
+import { INDEXES, MAX_USER_KEY_BYTES, namespaceOf, SPACE_BYTES, spaceHasHistory, USER_DATA } from '../row-key.ts';
+import { Arena } from './arena.ts';
+import { HashIndex, type PrefetchList } from './hash-index.ts';
 import {
   arenaWords,
   AT_ENTRY_TAIL,
@@ -27,10 +27,10 @@ import {
   STATE_ZEROED,
   WORD_BYTES,
   wordsFor,
-} from './layout.js';
-import { MemtableCursor } from './memtable-cursor.js';
-import { RowTree } from './row-tree.js';
-import { jumpLink, recordWord, VersionChains } from './version-chains.js';
+} from './layout.ts';
+import { MemtableCursor } from './memtable-cursor.ts';
+import { RowTree } from './row-tree.ts';
+import { jumpLink, recordWord, VersionChains } from './version-chains.ts';
 
 const PAGE_BYTES = 4096;
 /** Above this a native copy is faster than a loop over words, although it needs a view. */

@@ -2,14 +2,14 @@
 // keys and versions of rows with a history never change or move. So the writer's thread lists where
 // they lie, which costs a cache miss for each, and the other thread reads them in place.
 
-import { assert } from '../../../base/assert.js';
-import { binarySearch } from '../../../base/binary-search.js';
-import { compareRanges, copyBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Cursor } from '../cursor.js';
-import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
-import type { Memtable } from './memtable.js';
-import { recordWord, VersionChains } from './version-chains.js';
+import { assert } from '../../../base/assert.ts';
+import { binarySearch } from '../../../base/binary-search.ts';
+import { compareRanges, copyBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Cursor } from '../cursor.ts';
+import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.ts';
+import type { Memtable } from './memtable.ts';
+import { recordWord, VersionChains } from './version-chains.ts';
 
 /** Some rows of a memtable in their order, each with one version. */
 export interface RowList {

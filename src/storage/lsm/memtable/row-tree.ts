@@ -1,6 +1,6 @@
-import type { Arena } from './arena.js';
-import { AT_FIRST_LEAF, AT_HEIGHT, AT_LAST_LEAF, AT_ROOT } from './layout.js';
-import { commonRowPrefix, rowHead, type SearchKey } from './search-key.js';
+import type { Arena } from './arena.ts';
+import { AT_FIRST_LEAF, AT_HEIGHT, AT_LAST_LEAF, AT_ROOT } from './layout.ts';
+import { commonRowPrefix, rowHead, type SearchKey } from './search-key.ts';
 
 /**
  * A B+-tree of rows in the arena, for scans and flushes. Rows are only added, and nodes never move,

@@ -1,6 +1,6 @@
-import { assert } from '../../../base/assert.js';
-import { MAX_ROW_KEY_BYTES } from '../row-key.js';
-import { ROW_HEADER_WORDS } from './layout.js';
+import { assert } from '../../../base/assert.ts';
+import { MAX_ROW_KEY_BYTES } from '../row-key.ts';
+import { ROW_HEADER_WORDS } from './layout.ts';
 
 assert(
   new Uint8Array(Int32Array.of(1).buffer)[0] === 1,

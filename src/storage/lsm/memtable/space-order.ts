@@ -1,10 +1,10 @@
-import { NO_BYTES } from '../../../base/bytes.js';
-import { MAX_USER_KEY_BYTES, readSpace } from '../row-key.js';
-import type { Arena } from './arena.js';
-import { NO_LEAF, type RowOrder } from './key-order.js';
-import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
-import type { Memtable } from './memtable.js';
-import type { RowTree } from './row-tree.js';
+import { NO_BYTES } from '../../../base/bytes.ts';
+import { MAX_USER_KEY_BYTES, readSpace } from '../row-key.ts';
+import type { Arena } from './arena.ts';
+import { NO_LEAF, type RowOrder } from './key-order.ts';
+import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.ts';
+import type { Memtable } from './memtable.ts';
+import type { RowTree } from './row-tree.ts';
 
 /** The memtable's tree already sorts the rows of one space by user key, so this order is only a view of the tree. */
 export class SpaceOrder implements RowOrder {

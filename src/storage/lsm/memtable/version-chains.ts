@@ -1,5 +1,5 @@
-import type { Revision } from '../../../base/times.js';
-import { FIRST_VERSION_WORDS, HAS_OLDER, LATER_VERSION_WORDS, ROW_HEADER_WORDS } from './layout.js';
+import type { Revision } from '../../../base/times.ts';
+import { FIRST_VERSION_WORDS, HAS_OLDER, LATER_VERSION_WORDS, ROW_HEADER_WORDS } from './layout.ts';
 
 /** The word at which a version's record starts. */
 export function recordWord(words: Int32Array, version: number): number {

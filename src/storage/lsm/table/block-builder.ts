@@ -1,9 +1,9 @@
-import { assert, AssertionFailure } from '../../../base/assert.js';
-import { writeUint32 } from '../../../base/bytes.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import type { Revision } from '../../../base/times.js';
-import { writeVarint } from '../../../encoding/codec/varint.js';
-import { ENTRY_REVISION_BYTES, MAX_ENTRY_HEADER_BYTES, RESTART_BYTES } from './format.js';
+import { assert, AssertionFailure } from '../../../base/assert.ts';
+import { writeUint32 } from '../../../base/bytes.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import type { Revision } from '../../../base/times.ts';
+import { writeVarint } from '../../../encoding/codec/varint.ts';
+import { ENTRY_REVISION_BYTES, MAX_ENTRY_HEADER_BYTES, RESTART_BYTES } from './format.ts';
 
 /** Lays entries out as FORMAT.md "Data block" says. Reused for every block of a table. */
 export class BlockBuilder {

@@ -2,19 +2,19 @@
  * The stored form of a table's blocks (FORMAT.md): compressed, then encrypted, then checksummed.
  * The checksum comes last, so that a reader tells damage from a wrong key.
  */
-import { readUint32, writeUint32, writeUint53 } from '../../../base/bytes.js';
-import { assert } from '../../../base/assert.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { keyIdText, PLAIN, type KeyId } from '../../../base/key-id.js';
-import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.js';
-import { crc32c } from '../../../encoding/codec/crc32c.js';
-import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
-import { lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.js';
-import type { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
-import type { Random } from '../../../ports/random.js';
-import { Block } from './block.js';
-import { expandedBlockBytes, expandValues } from './compressed-values.js';
-import { isWorthCompressing } from './compression-backoff.js';
+import { readUint32, writeUint32, writeUint53 } from '../../../base/bytes.ts';
+import { assert } from '../../../base/assert.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { keyIdText, PLAIN, type KeyId } from '../../../base/key-id.ts';
+import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.ts';
+import { crc32c } from '../../../encoding/codec/crc32c.ts';
+import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.ts';
+import { lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.ts';
+import type { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
+import type { Random } from '../../../ports/random.ts';
+import { Block } from './block.ts';
+import { expandedBlockBytes, expandValues } from './compressed-values.ts';
+import { isWorthCompressing } from './compression-backoff.ts';
 import {
   BLOCK_ENCRYPTED,
   BLOCK_TRAILER_BYTES,
@@ -24,7 +24,7 @@ import {
   COMPRESSION_VALUES,
   MAX_BLOCK_BYTES,
   type Compression,
-} from './format.js';
+} from './format.ts';
 
 /** What a writer needs to encrypt new tables. They stay plain if `keys` says so. */
 export interface TableEncryption {

@@ -1,11 +1,11 @@
-import { assert } from '../../../base/assert.js';
-import { binarySearch } from '../../../base/binary-search.js';
-import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Block } from './block.js';
-import { BlockRun } from './block-run.js';
-import { BlockSearch, lastRestartBefore } from './block-search.js';
-import { EntryHeader, sharedTooLong } from './entry-header.js';
+import { assert } from '../../../base/assert.ts';
+import { binarySearch } from '../../../base/binary-search.ts';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Block } from './block.ts';
+import { BlockRun } from './block-run.ts';
+import { BlockSearch, lastRestartBefore } from './block-search.ts';
+import { EntryHeader, sharedTooLong } from './entry-header.ts';
 
 /** Most keys fit. */
 const FIRST_KEY_BYTES = 64;

@@ -1,6 +1,6 @@
-import { keyHead } from '../key-head.js';
-import type { Block, BlockDirectory } from './block.js';
-import { EntryHeader } from './entry-header.js';
+import { keyHead } from '../key-head.ts';
+import type { Block, BlockDirectory } from './block.ts';
+import { EntryHeader } from './entry-header.ts';
 
 /** Scratch, used within one call. */
 const entry = new EntryHeader();

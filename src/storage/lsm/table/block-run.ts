@@ -1,6 +1,6 @@
-import { CorruptionError } from '../../../base/errors.js';
-import type { Block } from './block.js';
-import { EntryHeader, sharedTooLong } from './entry-header.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { Block } from './block.ts';
+import { EntryHeader, sharedTooLong } from './entry-header.ts';
 
 /** The entries between two restarts of a block, with whole keys, for going backward. */
 export class BlockRun {

@@ -1,8 +1,8 @@
-import { compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import type { Block } from './block.js';
-import { BEHIND_ALL, firstCandidate, LONG_ROW } from './block-directory.js';
-import { EntryHeader } from './entry-header.js';
+import { compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Block } from './block.ts';
+import { BEHIND_ALL, firstCandidate, LONG_ROW } from './block-directory.ts';
+import { EntryHeader } from './entry-header.ts';
 
 /**
  * Finds the first entry of a block at or after (row key, revision), without rebuilding keys. An

@@ -1,7 +1,7 @@
-import { assert } from '../../../base/assert.js';
-import { readUint32 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { RESTART_BYTES } from './format.js';
+import { assert } from '../../../base/assert.ts';
+import { readUint32 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { RESTART_BYTES } from './format.ts';
 
 /**
  * The offset and *head* of each entry in a block. The head is the four key bytes after the block's common prefix. A

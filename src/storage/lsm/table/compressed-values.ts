@@ -3,23 +3,23 @@
 // record expands only that record, and a scan for keys expands none. All other readers get such a block with its values
 // expanded, and never see this form (FORMAT.md "Compressed values").
 
-import { allocateUnfilled } from '../../../base/allocate-unfilled.js';
-import { readUint32, writeUint32 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
+import { allocateUnfilled } from '../../../base/allocate-unfilled.ts';
+import { readUint32, writeUint32 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
 import {
   LZ4_BACK_MARGIN_BYTES,
   LZ4_PREFIX_BYTES,
   lz4Compress,
   lz4Decompress,
   lz4DecompressWithMargins,
-} from '../../../encoding/codec/lz4.js';
-import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
-import { varintBytes, writeVarint } from '../../../encoding/codec/varint.js';
-import { FLAG_EXPIRY } from '../record.js';
-import { Block } from './block.js';
-import { isWorthCompressing } from './compression-backoff.js';
-import { EntryHeader } from './entry-header.js';
-import { ENTRY_REVISION_BYTES, MAX_BLOCK_BYTES, RESTART_BYTES } from './format.js';
+} from '../../../encoding/codec/lz4.ts';
+import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
+import { varintBytes, writeVarint } from '../../../encoding/codec/varint.ts';
+import { FLAG_EXPIRY } from '../record.ts';
+import { Block } from './block.ts';
+import { isWorthCompressing } from './compression-backoff.ts';
+import { EntryHeader } from './entry-header.ts';
+import { ENTRY_REVISION_BYTES, MAX_BLOCK_BYTES, RESTART_BYTES } from './format.ts';
 
 /** Smaller records always compress much better together with their neighbours. */
 export const MIN_COMPRESSED_RECORD_BYTES = 1536;

@@ -2,17 +2,17 @@
 // merges cheap, but cannot exploit what neighbouring values have in common. So the encoder compresses a sample of the
 // blocks both ways, and uses the second form only while it is not much larger.
 
-import { lz4Compress } from '../../../encoding/codec/lz4.js';
-import type { BlockEncoder } from './block-codec.js';
+import { lz4Compress } from '../../../encoding/codec/lz4.ts';
+import type { BlockEncoder } from './block-codec.ts';
 import {
   compressValues,
   expandedLength,
   expandValues,
   isCompressedRecord,
   MIN_COMPRESSED_RECORD_BYTES,
-} from './compressed-values.js';
-import { CompressionBackoff } from './compression-backoff.js';
-import { COMPRESSION_LZ4, COMPRESSION_NONE, COMPRESSION_VALUES, type Compression } from './format.js';
+} from './compressed-values.ts';
+import { CompressionBackoff } from './compression-backoff.ts';
+import { COMPRESSION_LZ4, COMPRESSION_NONE, COMPRESSION_VALUES, type Compression } from './format.ts';
 
 /** Compressed values may take this much more space than compressed blocks. */
 const MAX_SIZE_RATIO = 1.13;

@@ -1,7 +1,7 @@
-import { CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { ENTRY_REVISION_BYTES } from './format.js';
-import type { Block } from './block.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { ENTRY_REVISION_BYTES } from './format.ts';
+import type { Block } from './block.ts';
 
 /** The parsed header of a block entry. Instances are reused, to avoid an allocation per entry. */
 export class EntryHeader {

@@ -1,8 +1,8 @@
-import { compareRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.js';
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { keyIdText, PLAIN, readKeyId, writeKeyId, type KeyId } from '../../../base/key-id.js';
-import { formatsText, readsFormat } from '../../../base/versions.js';
-import { locationChecksum } from './block-codec.js';
+import { compareRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.ts';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { keyIdText, PLAIN, readKeyId, writeKeyId, type KeyId } from '../../../base/key-id.ts';
+import { formatsText, readsFormat } from '../../../base/versions.ts';
+import { locationChecksum } from './block-codec.ts';
 import {
   ENCRYPTED_TABLE_VERSION,
   FOOTER_BYTES,
@@ -17,7 +17,7 @@ import {
   PLAIN_TABLE_VERSION,
   TABLE_MAGIC,
   type BlockHandle,
-} from './format.js';
+} from './format.ts';
 
 export interface Footer {
   /** Its size is 0 when the table has no filter. */

@@ -1,5 +1,5 @@
-import type { Revision } from '../../../base/times.js';
-import { LATEST } from '../row-key.js';
+import type { Revision } from '../../../base/times.ts';
+import { LATEST } from '../row-key.ts';
 
 /** With 128 to 256 samples, the estimate is accurate to about 4 percentage points. */
 const MAX_SAMPLES = 256;

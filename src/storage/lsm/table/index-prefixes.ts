@@ -8,11 +8,11 @@
 //   displaced row   the header, and the header with the first field
 //   any other row   the header: the index id and the kind of row
 
-import { xxHash32 } from '../../../base/hash.js';
-import { orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
-import { readSpace, replicaOf, SPACE_BYTES } from '../row-key.js';
-import { mayContain, rowHash } from './bloom-filter.js';
-import type { RowHashes } from './row-hashes.js';
+import { xxHash32 } from '../../../base/hash.ts';
+import { orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
+import { readSpace, replicaOf, SPACE_BYTES } from '../row-key.ts';
+import { mayContain, rowHash } from './bloom-filter.ts';
+import type { RowHashes } from './row-hashes.ts';
 
 /** The header of an index row is the index id as u32, and one of these kinds. */
 export const INDEX_HEADER_BYTES = 5;

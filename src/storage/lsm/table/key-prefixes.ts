@@ -6,11 +6,11 @@
 // states the depth up to which its filter has all prefixes. Tombstones and expired versions add their prefixes too, so
 // a skipped table has no entry in the range at all (rule prefix-filters-hide-nothing).
 
-import { xxHash32 } from '../../../base/hash.js';
-import { namespaceOf, readSpace, SPACE_BYTES, USER_DATA } from '../row-key.js';
-import { mayContain, rowHash } from './bloom-filter.js';
-import type { TableProperties } from './properties.js';
-import type { RowHashes } from './row-hashes.js';
+import { xxHash32 } from '../../../base/hash.ts';
+import { namespaceOf, readSpace, SPACE_BYTES, USER_DATA } from '../row-key.ts';
+import { mayContain, rowHash } from './bloom-filter.ts';
+import type { TableProperties } from './properties.ts';
+import type { RowHashes } from './row-hashes.ts';
 
 const COLON = 0x3a;
 const SLASH = 0x2f;

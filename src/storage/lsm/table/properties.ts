@@ -1,8 +1,8 @@
-import { copyBytes } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { varintBytes, VarintReader, writeVarint } from '../../../encoding/codec/varint.js';
-import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES } from '../row-key.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { varintBytes, VarintReader, writeVarint } from '../../../encoding/codec/varint.ts';
+import { LATEST, MAX_INTERNAL_KEY_BYTES, REVISION_TRAILER_BYTES } from '../row-key.ts';
 
 /** What a table's filter contains. Releases up to 0.2.0 add no index prefixes (index-prefixes.ts). */
 export const ROWS_ONLY = 0;

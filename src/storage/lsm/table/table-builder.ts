@@ -1,9 +1,9 @@
-import { assert, AssertionFailure } from '../../../base/assert.js';
-import { compareRanges, copyBytes } from '../../../base/bytes.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import type { Revision } from '../../../base/times.js';
-import { FLAG_TOMBSTONE, isTombstone, recordExpiresAt } from '../record.js';
+import { assert, AssertionFailure } from '../../../base/assert.ts';
+import { compareRanges, copyBytes } from '../../../base/bytes.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import type { Revision } from '../../../base/times.ts';
+import { FLAG_TOMBSTONE, isTombstone, recordExpiresAt } from '../record.ts';
 import {
   INDEXES,
   LATEST,
@@ -14,20 +14,20 @@ import {
   REVISION_TRAILER_BYTES,
   USER_DATA,
   writeRevisionTrailer,
-} from '../row-key.js';
-import { BlockBuilder } from './block-builder.js';
-import { BlockEncoder, type TableEncryption } from './block-codec.js';
-import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.js';
-import { expandedLength, isCompressedRecord } from './compressed-values.js';
-import { DataBlockEncoder } from './data-block-encoder.js';
-import { COMPRESSION_LZ4, COMPRESSION_NONE, FOOTER_BYTES, type BlockHandle } from './format.js';
-import { encodeFooter } from './footer.js';
-import { GarbageSample } from './garbage-sample.js';
-import { IndexPrefixes } from './index-prefixes.js';
-import { KeyPrefixes } from './key-prefixes.js';
-import { encodeProperties, ROWS_AND_INDEX_PREFIXES, type TableProperties } from './properties.js';
-import { RowHashes } from './row-hashes.js';
-import { TableIndexBuilder } from './table-index.js';
+} from '../row-key.ts';
+import { BlockBuilder } from './block-builder.ts';
+import { BlockEncoder, type TableEncryption } from './block-codec.ts';
+import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.ts';
+import { expandedLength, isCompressedRecord } from './compressed-values.ts';
+import { DataBlockEncoder } from './data-block-encoder.ts';
+import { COMPRESSION_LZ4, COMPRESSION_NONE, FOOTER_BYTES, type BlockHandle } from './format.ts';
+import { encodeFooter } from './footer.ts';
+import { GarbageSample } from './garbage-sample.ts';
+import { IndexPrefixes } from './index-prefixes.ts';
+import { KeyPrefixes } from './key-prefixes.ts';
+import { encodeProperties, ROWS_AND_INDEX_PREFIXES, type TableProperties } from './properties.ts';
+import { RowHashes } from './row-hashes.ts';
+import { TableIndexBuilder } from './table-index.ts';
 
 export interface TableOptions {
   /** A block is closed when it holds this many bytes before compression. */

@@ -1,17 +1,17 @@
-import { AssertionFailure } from '../../../base/assert.js';
-import { compareRanges } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { VarintReader, writeVarint, MAX_VARINT_BYTES } from '../../../encoding/codec/varint.js';
-import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
-import { BLOCK_TRAILER_BYTES, type BlockHandle } from './format.js';
+import { AssertionFailure } from '../../../base/assert.ts';
+import { compareRanges } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { VarintReader, writeVarint, MAX_VARINT_BYTES } from '../../../encoding/codec/varint.ts';
+import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.ts';
+import { BLOCK_TRAILER_BYTES, type BlockHandle } from './format.ts';
 import {
   countNotAfter,
   groupsBytes,
   groupSeparators,
   type SeparatorGroups,
   type Separators,
-} from './separator-groups.js';
+} from './separator-groups.ts';
 
 /**
  * One separator per data block. It is at or before every entry of the block and after every entry

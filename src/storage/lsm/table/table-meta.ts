@@ -1,13 +1,13 @@
-import { CorruptionError } from '../../../base/errors.js';
-import { bugPlanted } from '../../../base/mutations.js';
-import { copyShared } from '../../../base/shared-copy.js';
-import type { Keyring } from '../../../encoding/codec/keyring.js';
-import { decodeBlock, tableIdentity, type TableIdentity } from './block-codec.js';
-import { BLOOM_BLOCK_BYTES } from './bloom-filter.js';
-import { parseFooter } from './footer.js';
-import { blockName, FOOTER_BYTES, type BlockHandle } from './format.js';
-import { decodeProperties, type TableProperties } from './properties.js';
-import { TableIndex } from './table-index.js';
+import { CorruptionError } from '../../../base/errors.ts';
+import { bugPlanted } from '../../../base/mutations.ts';
+import { copyShared } from '../../../base/shared-copy.ts';
+import type { Keyring } from '../../../encoding/codec/keyring.ts';
+import { decodeBlock, tableIdentity, type TableIdentity } from './block-codec.ts';
+import { BLOOM_BLOCK_BYTES } from './bloom-filter.ts';
+import { parseFooter } from './footer.ts';
+import { blockName, FOOTER_BYTES, type BlockHandle } from './format.ts';
+import { decodeProperties, type TableProperties } from './properties.ts';
+import { TableIndex } from './table-index.ts';
 
 const NONE = new Uint8Array(0);
 

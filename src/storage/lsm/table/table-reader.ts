@@ -1,14 +1,14 @@
-import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { PLAIN, type KeyId } from '../../../base/key-id.js';
-import type { Revision } from '../../../base/times.js';
-import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES } from '../row-key.js';
-import { Block, type ReadKind } from './block.js';
-import { decodeBlock, type TableIdentity } from './block-codec.js';
-import { BlockSearch } from './block-search.js';
-import { mayContain, rowHash } from './bloom-filter.js';
-import { blockName, type BlockHandle } from './format.js';
-import type { TableMeta } from './table-meta.js';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { PLAIN, type KeyId } from '../../../base/key-id.ts';
+import type { Revision } from '../../../base/times.ts';
+import { readSpace, readRevisionTrailer, REVISION_TRAILER_BYTES } from '../row-key.ts';
+import { Block, type ReadKind } from './block.ts';
+import { decodeBlock, type TableIdentity } from './block-codec.ts';
+import { BlockSearch } from './block-search.ts';
+import { mayContain, rowHash } from './bloom-filter.ts';
+import { blockName, type BlockHandle } from './format.ts';
+import type { TableMeta } from './table-meta.ts';
 
 /** What a point read found in one table. */
 export type FindResult = typeof ABSENT | typeof FOUND | typeof BLOCKED;

@@ -1,9 +1,9 @@
-import { copyBytes, readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import { MAX_ROW_KEY_BYTES } from '../row-key.js';
-import type { TableFile } from './table-file.js';
-import { MAX_LEVELS } from './version.js';
-import type { AddedTable, GroupState, RemovedTable, VersionEdit } from './version-edit.js';
+import { copyBytes, readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import { MAX_ROW_KEY_BYTES } from '../row-key.ts';
+import type { TableFile } from './table-file.ts';
+import { MAX_LEVELS } from './version.ts';
+import type { AddedTable, GroupState, RemovedTable, VersionEdit } from './version-edit.ts';
 
 /**
  * An edit as bytes: a run of fields, each a tag (u8) and its value. Integers are little endian, u64

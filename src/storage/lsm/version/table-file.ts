@@ -1,5 +1,5 @@
-import { compareBytes } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
 
 /** What the tree knows about a table without opening its file. */
 export interface TableFile {

@@ -1,5 +1,5 @@
-import type { Revision } from '../../../base/times.js';
-import type { TableFile } from './table-file.js';
+import type { Revision } from '../../../base/times.ts';
+import type { TableFile } from './table-file.ts';
 
 /**
  * How far one group's entries are in the tables, and its hard state. Log entries up to

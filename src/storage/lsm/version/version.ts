@@ -1,9 +1,9 @@
-import { assert, AssertionFailure } from '../../../base/assert.js';
-import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import type { Revision } from '../../../base/times.js';
-import { REPLICA_ID_LIMIT } from '../row-key.js';
-import type { TableFile } from './table-file.js';
-import type { AddedTable, GroupState, RemovedTable, VersionEdit } from './version-edit.js';
+import { assert, AssertionFailure } from '../../../base/assert.ts';
+import { compareBytes, compareRanges } from '../../../base/bytes.ts';
+import type { Revision } from '../../../base/times.ts';
+import { REPLICA_ID_LIMIT } from '../row-key.ts';
+import type { TableFile } from './table-file.ts';
+import type { AddedTable, GroupState, RemovedTable, VersionEdit } from './version-edit.ts';
 
 export const MAX_LEVELS = 7;
 

@@ -1,8 +1,8 @@
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { parseJsonText } from '../../../base/parse-json.js';
-import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
-import { parseAnyLine, type LinePut, type OperationLine } from './line-reader.js';
-import { UsualPutReader } from './usual-put.js';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { parseJsonText } from '../../../base/parse-json.ts';
+import type { BackupTarget, Compressor } from '../../../ports/backup-target.ts';
+import { parseAnyLine, type LinePut, type OperationLine } from './line-reader.ts';
+import { UsualPutReader } from './usual-put.ts';
 
 const LINE_FEED = 0x0a;
 /** Items are passed on in pages of at most this size, because a promise for each item costs more than parsing it. */

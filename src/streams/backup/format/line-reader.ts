@@ -1,11 +1,11 @@
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../base/times.js';
-import { JsonScanner } from '../../../encoding/codec/json-scan.js';
-import { fromBase64 } from '../../../encoding/codec/base64.js';
-import { storedType } from '../../../encoding/codec/stored-type.js';
-import { isEscaped, unescaped } from '../../../encoding/import/escaped-json.js';
-import type { EtcdFields } from '../../../storage/lsm/record.js';
-import { UsualPutReader } from './usual-put.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../base/times.ts';
+import { JsonScanner } from '../../../encoding/codec/json-scan.ts';
+import { fromBase64 } from '../../../encoding/codec/base64.ts';
+import { storedType } from '../../../encoding/codec/stored-type.ts';
+import { isEscaped, unescaped } from '../../../encoding/import/escaped-json.ts';
+import type { EtcdFields } from '../../../storage/lsm/record.ts';
+import { UsualPutReader } from './usual-put.ts';
 
 const PUT_MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
 export const ETCD_PUT_MEMBERS: readonly string[] = [...PUT_MEMBERS, 'etcd'];

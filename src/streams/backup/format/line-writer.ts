@@ -1,12 +1,12 @@
 import { isUtf8 } from 'node:buffer';
-import type { ClockSteps } from '../../../base/clock-steps.js';
-import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.js';
-import { copyBytes } from '../../../base/bytes.js';
-import type { ItemView } from '../../../encoding/codec/versions.js';
-import { RecordView } from '../../../database/reads/record-view.js';
-import type { Change } from '../../../database/watch/change.js';
-import { hasEtcdFields, recordEtcdFields, type EtcdFields } from '../../../storage/lsm/record.js';
+import type { ClockSteps } from '../../../base/clock-steps.ts';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.ts';
+import { copyBytes } from '../../../base/bytes.ts';
+import type { ItemView } from '../../../encoding/codec/versions.ts';
+import { RecordView } from '../../../database/reads/record-view.ts';
+import type { Change } from '../../../database/watch/change.ts';
+import { hasEtcdFields, recordEtcdFields, type EtcdFields } from '../../../storage/lsm/record.ts';
 
 const FIRST_BYTES = 1 << 20;
 

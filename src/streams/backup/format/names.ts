@@ -1,6 +1,6 @@
 // A backup has no index that could get lost or stale. The names of its files say which revisions
 // they cover, so one listing tells which points in time can be restored (FORMAT.md).
-import { CHANGES_FOLDER, type BackupFile, type BackupTarget } from '../../../ports/backup-target.js';
+import { CHANGES_FOLDER, type BackupFile, type BackupTarget } from '../../../ports/backup-target.ts';
 
 export const MARKER = 'cairn-backup.json';
 /** This file names the process that holds the lease on the target. */

@@ -1,6 +1,6 @@
-import { equalRanges } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { JsonScanner } from '../../../encoding/codec/json-scan.js';
+import { equalRanges } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { JsonScanner } from '../../../encoding/codec/json-scan.ts';
 
 const BEFORE_KEY = new TextEncoder().encode('{"key":"');
 const BEFORE_VALUE = new TextEncoder().encode('","value":');

@@ -2,10 +2,10 @@
 // memory. The full backup and the cluster's keys are both sorted, so this file merges the two streams. Keys that have
 // changed since the full backup come last, because the incremental files are ordered by revision.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { PAGE_ITEMS, type PastItem } from '../format/file-reader.js';
-import { KeyRevisions } from './key-revisions.js';
-import type { PastState } from './past-state.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { PAGE_ITEMS, type PastItem } from '../format/file-reader.ts';
+import { KeyRevisions } from './key-revisions.ts';
+import type { PastState } from './past-state.ts';
 
 /** A key that currently exists in the cluster. */
 export interface PresentKey {

@@ -1,8 +1,8 @@
 // A restore remembers a revision for each key that has changed since the full backup, which may be tens of millions of
 // keys. A Map of strings needs 100 bytes of V8's heap for each key. This hash table needs about 20 bytes and the key
 // itself, outside the heap: its entries lie one after the other in a buffer, and are found by linear probing.
-import { compareBytes, equalRanges, readUint32, writeUint32 } from '../../../base/bytes.js';
-import { xxHash32 } from '../../../base/hash.js';
+import { compareBytes, equalRanges, readUint32, writeUint32 } from '../../../base/bytes.ts';
+import { xxHash32 } from '../../../base/hash.ts';
 
 /** An entry is a revision (8 bytes), the length of its key (4 bytes), and the key. */
 const LENGTH_OFFSET = 8;

@@ -1,9 +1,9 @@
-import { areClockSteps, NO_STEPS, type ClockSteps } from '../../../base/clock-steps.js';
-import { CorruptionError, errorOrThrow } from '../../../base/errors.js';
-import type { IndexDefinitionJson } from '../../../base/query-json.js';
-import type { BackupTarget } from '../../../ports/backup-target.js';
-import { jsonOf } from '../format/file-reader.js';
-import { SETTINGS_FILES, settingsRevision } from '../format/names.js';
+import { areClockSteps, NO_STEPS, type ClockSteps } from '../../../base/clock-steps.ts';
+import { CorruptionError, errorOrThrow } from '../../../base/errors.ts';
+import type { IndexDefinitionJson } from '../../../base/query-json.ts';
+import type { BackupTarget } from '../../../ports/backup-target.ts';
+import { jsonOf } from '../format/file-reader.ts';
+import { SETTINGS_FILES, settingsRevision } from '../format/names.ts';
 
 export interface PastIndex extends IndexDefinitionJson {
   readonly name: string;

@@ -2,13 +2,13 @@
 // applied. That state may be larger than memory. So the incremental files are read once, to learn
 // the last revision of each changed key. Then the full backup is streamed without these keys, and
 // the incremental files are streamed again for their last changes.
-import { compareBytes } from '../../../base/bytes.js';
-import { CorruptionError } from '../../../base/errors.js';
-import type { KeyRange } from '../../../base/key-ranges.js';
-import type { BackupFile } from '../../../ports/backup-target.js';
-import { readFiles, type PastItem, type ReaderOptions } from '../format/file-reader.js';
-import { KeyRevisions } from './key-revisions.js';
-import type { RestorePlan } from './restore-plan.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CorruptionError } from '../../../base/errors.ts';
+import type { KeyRange } from '../../../base/key-ranges.ts';
+import type { BackupFile } from '../../../ports/backup-target.ts';
+import { readFiles, type PastItem, type ReaderOptions } from '../format/file-reader.ts';
+import { KeyRevisions } from './key-revisions.ts';
+import type { RestorePlan } from './restore-plan.ts';
 
 const PARTS_AHEAD = 2;
 /** How many incremental files are read ahead. The files are many and small, and a store may have a high latency. */

@@ -1,8 +1,8 @@
-import { NO_STEPS, readTimestampAtTime, wallMsAt, type ClockSteps } from '../../../base/clock-steps.js';
-import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { isoTime, revisionAtMs, revisionToMs } from '../../../base/times.js';
-import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
-import { jsonOf, missing, readBackupFile } from '../format/file-reader.js';
+import { NO_STEPS, readTimestampAtTime, wallMsAt, type ClockSteps } from '../../../base/clock-steps.ts';
+import { CairnError, CorruptionError } from '../../../base/errors.ts';
+import { isoTime, revisionAtMs, revisionToMs } from '../../../base/times.ts';
+import type { BackupFile, BackupTarget } from '../../../ports/backup-target.ts';
+import { jsonOf, missing, readBackupFile } from '../format/file-reader.ts';
 import {
   earlierName,
   listBackup,
@@ -13,7 +13,7 @@ import {
   type FullBackup,
   type FullBackupRevisions,
   type Restorable,
-} from '../format/names.js';
+} from '../format/names.ts';
 
 /** A revision or a time. A time includes all changes of its millisecond, because listings truncate times. */
 export type RestoreTarget = number | 'newest' | { readonly timeMs: number };

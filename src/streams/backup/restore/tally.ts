@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { PastValue } from '../format/file-reader.js';
+import type { PastValue } from '../format/file-reader.ts';
 
 const BUCKET_MS = 60_000;
 /** Sums stay exact below 2^53. */

@@ -1,7 +1,7 @@
-import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { compareBytes, compareRanges, readUint32, writeUint32 } from '../../../base/bytes.js';
-import type { Cursor } from '../../../storage/lsm/cursor.js';
-import type { BackupChunk } from '../../../database/reads/backup-chunks/chunk-rpc.js';
+import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { compareBytes, compareRanges, readUint32, writeUint32 } from '../../../base/bytes.ts';
+import type { Cursor } from '../../../storage/lsm/cursor.ts';
+import type { BackupChunk } from '../../../database/reads/backup-chunks/chunk-rpc.ts';
 
 const LENGTH_BYTES = 4;
 

@@ -10,21 +10,21 @@
 //
 // When any task ends or fails, the other tasks are stopped, and the next attempt begins.
 
-import { NO_STEPS, wallMsAt } from '../../../base/clock-steps.js';
-import { CairnError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { revisionToMs, isoTime } from '../../../base/times.js';
-import { every } from '../../../replication/cluster/jobs.js';
-import { sleep } from '../../../ports/backoff.js';
-import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/names.js';
-import { checkOwner, claim, type Owner } from '../ownership.js';
-import { ChangeCopier, type CopierOptions } from './change-copier.js';
-import { FullBackupCopier } from './full-backup-copier.js';
-import { BackupIntegrity } from './integrity.js';
-import { continuationOf } from './interrupted-full-backup.js';
-import type { LeasedTarget } from './leased-target.js';
-import { prune, pruningMs, type Keep } from './retention.js';
-import { SettingsCopier, type Settings } from './settings-copier.js';
+import { NO_STEPS, wallMsAt } from '../../../base/clock-steps.ts';
+import { CairnError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { revisionToMs, isoTime } from '../../../base/times.ts';
+import { every } from '../../../replication/cluster/jobs.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/names.ts';
+import { checkOwner, claim, type Owner } from '../ownership.ts';
+import { ChangeCopier, type CopierOptions } from './change-copier.ts';
+import { FullBackupCopier } from './full-backup-copier.ts';
+import { BackupIntegrity } from './integrity.ts';
+import { continuationOf } from './interrupted-full-backup.ts';
+import type { LeasedTarget } from './leased-target.ts';
+import { prune, pruningMs, type Keep } from './retention.ts';
+import { SettingsCopier, type Settings } from './settings-copier.ts';
 
 export interface BackupRunOptions extends Omit<CopierOptions, 'onError'>, Owner {
   readonly keep: Keep;

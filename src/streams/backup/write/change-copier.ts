@@ -1,18 +1,18 @@
-import type { ClockSteps } from '../../../base/clock-steps.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Executor } from '../../../ports/executor.js';
-import type { NodeService } from '../../../database/service/node-service.js';
-import type { Consumer } from '../../../database/watch/consumer.js';
-import { ConsumerRun, type BatchSource } from '../../../database/watch/consumer-run.js';
-import type { BackupJobs } from './copy-job.js';
-import { LineWriter } from '../format/line-writer.js';
-import { changesName } from '../format/names.js';
-import type { BackupTuning } from './tuning.js';
-import type { Watch } from '../../../database/watch/watch.js';
-import { errorOrThrow } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
+import type { ClockSteps } from '../../../base/clock-steps.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { BackupTarget, Compressor } from '../../../ports/backup-target.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Executor } from '../../../ports/executor.ts';
+import type { NodeService } from '../../../database/service/node-service.ts';
+import type { Consumer } from '../../../database/watch/consumer.ts';
+import { ConsumerRun, type BatchSource } from '../../../database/watch/consumer-run.ts';
+import type { BackupJobs } from './copy-job.ts';
+import { LineWriter } from '../format/line-writer.ts';
+import { changesName } from '../format/names.ts';
+import type { BackupTuning } from './tuning.ts';
+import type { Watch } from '../../../database/watch/watch.ts';
+import { errorOrThrow } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
 
 export interface CopierOptions {
   readonly target: BackupTarget;

@@ -1,13 +1,13 @@
-import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { copyBytes } from '../../../base/bytes.js';
-import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
-import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
-import type { SyncDisk } from '../../../ports/disk.js';
-import { CursorItem } from '../../../database/reads/record-view.js';
-import type { BackupChunk } from '../../../database/reads/backup-chunks/chunk-rpc.js';
-import type { ChunkJobs } from '../../../database/reads/backup-chunks/chunk-server.js';
-import { LineWriter } from '../format/line-writer.js';
-import { addKey, joinChunks } from './backup-chunks.js';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { copyBytes } from '../../../base/bytes.ts';
+import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.ts';
+import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.ts';
+import type { SyncDisk } from '../../../ports/disk.ts';
+import { CursorItem } from '../../../database/reads/record-view.ts';
+import type { BackupChunk } from '../../../database/reads/backup-chunks/chunk-rpc.ts';
+import type { ChunkJobs } from '../../../database/reads/backup-chunks/chunk-server.ts';
+import { LineWriter } from '../format/line-writer.ts';
+import { addKey, joinChunks } from './backup-chunks.ts';
 
 /** The size of the line buffer that a worker reuses. A part may exceed its limit by one line. */
 const KEPT_BYTES = 9 << 20;

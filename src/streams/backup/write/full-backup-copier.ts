@@ -1,15 +1,15 @@
-import { copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { failpoint } from '../../../base/failpoints.js';
-import type { ItemView } from '../../../encoding/codec/versions.js';
-import { sleep } from '../../../ports/backoff.js';
-import { readMorsel, type MorselReplicas, type TableReads } from '../../../database/reads/table-reads.js';
-import { keyAfter } from '../../../database/reads/user-keys.js';
-import type { CopierOptions } from './change-copier.js';
-import type { BegunPart, CopyKeysOutput } from './copy-job.js';
-import { findInterruption, type Interruption } from './interrupted-full-backup.js';
-import { LineWriter } from '../format/line-writer.js';
-import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
+import { copyBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { failpoint } from '../../../base/failpoints.ts';
+import type { ItemView } from '../../../encoding/codec/versions.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { readMorsel, type MorselReplicas, type TableReads } from '../../../database/reads/table-reads.ts';
+import { keyAfter } from '../../../database/reads/user-keys.ts';
+import type { CopierOptions } from './change-copier.ts';
+import type { BegunPart, CopyKeysOutput } from './copy-job.ts';
+import { findInterruption, type Interruption } from './interrupted-full-backup.ts';
+import { LineWriter } from '../format/line-writer.ts';
+import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.ts';
 
 const PAGE_BYTES = 256 << 10;
 /** A part is read, compressed and uploaded in one buffer. Its last line may pass `partBytes`, usually by less than this. */

@@ -1,12 +1,12 @@
 // Operators, lifecycle rules and failing disks can delete or damage the files in a backup target. `backup status` must
 // not report a point in time that `restore` would then reject. So the run checks the files periodically. After damage,
 // it lowers the restorable time, and repairs the backup with a new full backup.
-import { CairnError } from '../../../base/errors.js';
-import { sleep } from '../../../ports/backoff.js';
-import { listBackup, type FullBackupRevisions } from '../format/names.js';
-import { planRestore } from '../restore/restore-plan.js';
-import type { CopierOptions, ChangeCopier } from './change-copier.js';
-import { mergeChanges } from './merged-changes.js';
+import { CairnError } from '../../../base/errors.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { listBackup, type FullBackupRevisions } from '../format/names.ts';
+import { planRestore } from '../restore/restore-plan.ts';
+import type { CopierOptions, ChangeCopier } from './change-copier.ts';
+import { mergeChanges } from './merged-changes.ts';
 
 /** Tracks the newest restorable revision, and checks that the files for that revision exist. */
 export class BackupIntegrity {

@@ -1,6 +1,6 @@
-import { CairnError } from '../../../base/errors.js';
-import { REVISIONS_PER_MS } from '../../../base/times.js';
-import { readLastKey, type ReaderOptions } from '../format/file-reader.js';
+import { CairnError } from '../../../base/errors.ts';
+import { REVISIONS_PER_MS } from '../../../base/times.ts';
+import { readLastKey, type ReaderOptions } from '../format/file-reader.ts';
 import {
   FULL_BACKUPS,
   earlierName,
@@ -9,9 +9,9 @@ import {
   reachOf,
   type ChangesFile,
   type FullBackup,
-} from '../format/names.js';
-import { readEarlier } from '../restore/restore-plan.js';
-import type { BackupTarget } from '../../../ports/backup-target.js';
+} from '../format/names.ts';
+import { readEarlier } from '../restore/restore-plan.ts';
+import type { BackupTarget } from '../../../ports/backup-target.ts';
 
 /** An older interrupted full backup is not resumed, because retention may delete its parts. */
 const MAX_RESUME_AGE = 24 * 3_600_000 * REVISIONS_PER_MS;

@@ -3,16 +3,16 @@
 // holds a lease: a file with its random id and a counter. It stores each new count in the meta group first, and then in
 // the target. A cluster that finds a count in the target that its meta group does not know is a copy, and is locked out
 // permanently. The same lease stops an old job owner: it finds the id of its successor, and stops writing.
-import { CairnError } from '../../../base/errors.js';
-import type { JobHold } from '../../../replication/cluster/mirror-role.js';
-import type { Revision } from '../../../base/times.js';
-import { sleep } from '../../../ports/backoff.js';
-import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
-import type { Clock } from '../../../ports/clock.js';
-import { quotedExcerpt, objectIn } from '../format/file-reader.js';
-import { highestRevisionIn, LEASE } from '../format/names.js';
-import type { BackupTuning } from './tuning.js';
-import { isLease, type Lease } from './writers.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { JobHold } from '../../../replication/cluster/mirror-role.ts';
+import type { Revision } from '../../../base/times.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import type { BackupFile, BackupTarget } from '../../../ports/backup-target.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import { quotedExcerpt, objectIn } from '../format/file-reader.ts';
+import { highestRevisionIn, LEASE } from '../format/names.ts';
+import type { BackupTuning } from './tuning.ts';
+import { isLease, type Lease } from './writers.ts';
 
 export interface LeaseOptions {
   readonly target: BackupTarget;

@@ -1,10 +1,10 @@
-import { CairnError } from '../../../base/errors.js';
-import { REVISIONS_PER_MS } from '../../../base/times.js';
-import { sleep } from '../../../ports/backoff.js';
-import { readBackupFile, unpack } from '../format/file-reader.js';
-import { CHANGE_FILES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
-import type { CopierOptions } from './change-copier.js';
-import type { BackupTuning } from './tuning.js';
+import { CairnError } from '../../../base/errors.ts';
+import { REVISIONS_PER_MS } from '../../../base/times.ts';
+import { sleep } from '../../../ports/backoff.ts';
+import { readBackupFile, unpack } from '../format/file-reader.ts';
+import { CHANGE_FILES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.ts';
+import type { CopierOptions } from './change-copier.ts';
+import type { BackupTuning } from './tuning.ts';
 
 export interface MergeOptions extends Pick<CopierOptions, 'target' | 'compressor' | 'clock'> {
   readonly tuning: Pick<BackupTuning, 'mergeMs' | 'mergedBytes' | 'fileBytes' | 'recheckMs'>;

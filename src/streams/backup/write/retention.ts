@@ -2,8 +2,8 @@
 // depend, files that a restore may be reading, and a full backup that another node is still writing. A wrong clock must
 // not delete anything either. `outdated` selects the files from the listing alone. `prune` deletes them in an order
 // that leaves a valid backup after every step.
-import { durationToMs, revisionToMs } from '../../../base/times.js';
-import type { Prunable } from '../../../ports/backup-target.js';
+import { durationToMs, revisionToMs } from '../../../base/times.ts';
+import type { Prunable } from '../../../ports/backup-target.ts';
 import {
   bytesIn,
   canBeRestored,
@@ -11,7 +11,7 @@ import {
   withoutParts,
   type FullBackup,
   type ChangesFile,
-} from '../format/names.js';
+} from '../format/names.ts';
 
 const DAY_MS = 24 * 3_600_000;
 /** Another node may still be copying an incomplete full backup for this long, and needs its parts. */

@@ -1,6 +1,6 @@
-import { CairnError } from '../../../base/errors.js';
-import type { BackupTarget } from '../../../ports/backup-target.js';
-import { SETTINGS_FILES, settingsName } from '../format/names.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { BackupTarget } from '../../../ports/backup-target.ts';
+import { SETTINGS_FILES, settingsName } from '../format/names.ts';
 
 export interface Settings {
   /** Schemas, users and roles as JSON. */

@@ -1,10 +1,10 @@
-import { CairnError } from '../../../base/errors.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import type { BackupTarget, TargetSettings } from '../../../ports/backup-target.js';
-import { MARKER } from '../format/names.js';
-import { ownerIn } from '../ownership.js';
-import type { BackupOptions, BackupPlan } from '../plan.js';
-import { BACKUP_RPC } from '../requests.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import type { BackupTarget, TargetSettings } from '../../../ports/backup-target.ts';
+import { MARKER } from '../format/names.ts';
+import { ownerIn } from '../ownership.ts';
+import type { BackupOptions, BackupPlan } from '../plan.ts';
+import { BACKUP_RPC } from '../requests.ts';
 
 export interface TargetReachOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
   /** Throws `configuration`. */

@@ -1,4 +1,4 @@
-import { DEFAULT_HOLD_LIMITS, type HoldLimits } from '../../../database/watch/consumer.js';
+import { DEFAULT_HOLD_LIMITS, type HoldLimits } from '../../../database/watch/consumer.ts';
 
 /** Internal times and sizes that users cannot configure. The simulator reduces them. */
 export interface BackupTuning extends HoldLimits {

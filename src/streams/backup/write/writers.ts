@@ -1,4 +1,4 @@
-import { defineSetting, type Setting, type SettingDefinition } from '../../../replication/cluster/settings.js';
+import { defineSetting, type Setting, type SettingDefinition } from '../../../replication/cluster/settings.ts';
 
 /** Identifies the writer of a target. `beat` counts its renewals, and does not restart for another target. */
 export interface Lease {

@@ -2,14 +2,14 @@
 // The file names do not identify the keys. So a restore could mistake the files for a complete backup, and two feeds in
 // one folder would overwrite each other. To claim the folder, a feed creates the backup's marker file with content that
 // no backup accepts. A missing marker also reveals a missing mount.
-import { objectIn } from '../../backup/format/file-reader.js';
-import { changesName, MARKER } from '../../backup/format/names.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { folderText, parseSinkAddress } from '../../../base/sink-address.js';
-import type { Revision } from '../../../base/times.js';
-import { SinkError, type FileSink, type FilesSpec, type Sinks } from '../../../ports/sink.js';
-import { crc32c } from '../../../encoding/codec/crc32c.js';
-import type { Feed } from '../definition.js';
+import { objectIn } from '../../backup/format/file-reader.ts';
+import { changesName, MARKER } from '../../backup/format/names.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { folderText, parseSinkAddress } from '../../../base/sink-address.ts';
+import type { Revision } from '../../../base/times.ts';
+import { SinkError, type FileSink, type FilesSpec, type Sinks } from '../../../ports/sink.ts';
+import { crc32c } from '../../../encoding/codec/crc32c.ts';
+import type { Feed } from '../definition.ts';
 
 export interface FolderOwner {
   readonly clusterId: string;

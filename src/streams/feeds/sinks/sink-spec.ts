@@ -1,10 +1,10 @@
 // Parses the sink of a request into its stored form, and redacts a stored sink for responses. No error message repeats
 // a value that could be a secret.
-import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { sseProblem } from '../../../base/s3-encryption.js';
-import { credentialsOf, HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../../base/sink-address.js';
-import type { Random } from '../../../ports/random.js';
-import type { FilesSpec, NatsSpec, SinkSpec, WebhookSpec } from '../../../ports/sink.js';
+import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { sseProblem } from '../../../base/s3-encryption.ts';
+import { credentialsOf, HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../../base/sink-address.ts';
+import type { Random } from '../../../ports/random.ts';
+import type { FilesSpec, NatsSpec, SinkSpec, WebhookSpec } from '../../../ports/sink.ts';
 
 export type ShownSink =
   | Pick<WebhookSpec, 'type' | 'url' | 'headers'>

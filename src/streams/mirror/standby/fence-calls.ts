@@ -2,9 +2,9 @@
 // know which of its endpoints belong to the source: they may belong to several clusters, and none of those may be a
 // source any more. So it calls all endpoints in parallel, and an unreachable region cannot delay the response.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { MirrorFields, SourceLink } from '../link.js';
-import type { ListedStandby } from './standby-list.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { MirrorFields, SourceLink } from '../link.ts';
+import type { ListedStandby } from './standby-list.ts';
 
 /** The numbers of `MirrorFenceOutcome` in proto/client.proto, which explains them. */
 export const FENCE_OUTCOMES = { mirror: 0, ready: 1, fenced: 2, taken: 3, superseded: 4, unrelated: 5 } as const;

@@ -8,15 +8,15 @@
 // An earlier, read-only call checks for temporary obstacles. The fence itself is rejected only for permanent reasons,
 // so a delayed duplicate of a rejected request cannot fence the source.
 
-import { wallMsAt } from '../../../base/clock-steps.js';
-import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import type { MirrorAnswer, MirrorFields } from '../link.js';
-import type { MirrorState } from '../state.js';
-import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.js';
-import type { LivenessCheck } from './liveness-check.js';
-import type { Fence } from './stages.js';
-import type { MirrorContext } from '../context.js';
+import { wallMsAt } from '../../../base/clock-steps.ts';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { MirrorAnswer, MirrorFields } from '../link.ts';
+import type { MirrorState } from '../state.ts';
+import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.ts';
+import type { LivenessCheck } from './liveness-check.ts';
+import type { Fence } from './stages.ts';
+import type { MirrorContext } from '../context.ts';
 
 const HISTORY_ID = /^[0-9a-f]{1,64}$/;
 

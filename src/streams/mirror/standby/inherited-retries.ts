@@ -2,20 +2,20 @@
 // retries-cross-a-switch). The inherited records do not change after the promotion. So a request that has none can go
 // on as usual, and its later retries meet the record that this cluster stores.
 
-import { compareBytes } from '../../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { partitionOf } from '../../../base/placement.js';
-import { batchAnswer } from '../../../database/commands/batch.js';
-import { isSplitPermission } from '../../../database/commands/batch-split.js';
-import { commandBytes, ownCommand, specOf } from '../../../database/commands/command-table.js';
-import type { Batch, BatchOperation, Command, Done, Outcome, Retry } from '../../../database/commands/command.js';
-import type { Key } from '../../../database/commands/key.js';
-import { callerGone, isAbandoned, partsOf, senderRefusal } from '../../../database/commands/parts.js';
-import { comparedRanges } from '../../../database/commands/range-compare.js';
-import { pieceOf, retryOfPiece } from '../../../database/service/routing/batch-splitting.js';
-import { keyReused } from '../../../database/writes/idempotency/idempotency-keys.js';
-import { recordedOutcome } from '../../../database/writes/idempotency/recorded-answer.js';
-import type { MirrorContext } from '../context.js';
+import { compareBytes } from '../../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { partitionOf } from '../../../base/placement.ts';
+import { batchAnswer } from '../../../database/commands/batch.ts';
+import { isSplitPermission } from '../../../database/commands/batch-split.ts';
+import { commandBytes, ownCommand, specOf } from '../../../database/commands/command-table.ts';
+import type { Batch, BatchOperation, Command, Done, Outcome, Retry } from '../../../database/commands/command.ts';
+import type { Key } from '../../../database/commands/key.ts';
+import { callerGone, isAbandoned, partsOf, senderRefusal } from '../../../database/commands/parts.ts';
+import { comparedRanges } from '../../../database/commands/range-compare.ts';
+import { pieceOf, retryOfPiece } from '../../../database/service/routing/batch-splitting.ts';
+import { keyReused } from '../../../database/writes/idempotency/idempotency-keys.ts';
+import { recordedOutcome } from '../../../database/writes/idempotency/recorded-answer.ts';
+import type { MirrorContext } from '../context.ts';
 import {
   inheritedKeyOf,
   originOf,
@@ -24,7 +24,7 @@ import {
   requestNameOf,
   type InheritedRecord,
   type Origin,
-} from './record-rows.js';
+} from './record-rows.ts';
 
 export class InheritedRetries {
   readonly #context: MirrorContext;

@@ -1,11 +1,11 @@
 // Each node decides from its own copy of the role whether it accepts writes and serves reads. A liveness check makes
 // every node reread the role, and collects their revision clocks.
 
-import type { Revision } from '../../../base/times.js';
-import { barrier } from '../../../replication/cluster/barrier.js';
-import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import type { MirrorContext } from '../context.js';
+import type { Revision } from '../../../base/times.ts';
+import { barrier } from '../../../replication/cluster/barrier.ts';
+import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import type { MirrorContext } from '../context.ts';
 
 type LivenessRequest = { readonly kind: 'role' };
 /** Releases before 0.12.0 never hold writes. */

@@ -2,23 +2,23 @@
 // that a promotion has begun, and waits for the result. The leader of the meta group does the work (promoter.ts), and
 // continues even if this node or the caller fails.
 
-import { wallMsAt } from '../../../base/clock-steps.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { PromotionJson } from '../../../base/promotion-json.js';
-import { isoTime } from '../../../base/times.js';
-import { retry } from '../../../replication/cluster/leader-rpc.js';
-import { Backoff } from '../../../ports/backoff.js';
-import { randomHex } from '../../../ports/random.js';
-import type { MirrorState } from '../state.js';
-import { isSourceRewound } from '../succession.js';
-import { answerWith, callFence, reasonsOf } from './fence-calls.js';
-import { forced } from './fence.js';
-import { sealing } from './promoter.js';
-import type { LivenessCheck } from './liveness-check.js';
-import type { RecordCopy } from './record-copy.js';
-import { isSealing, type Promoted } from './stages.js';
-import type { ListedStandby } from './standby-list.js';
-import type { MirrorContext } from '../context.js';
+import { wallMsAt } from '../../../base/clock-steps.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { PromotionJson } from '../../../base/promotion-json.ts';
+import { isoTime } from '../../../base/times.ts';
+import { retry } from '../../../replication/cluster/leader-rpc.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import { randomHex } from '../../../ports/random.ts';
+import type { MirrorState } from '../state.ts';
+import { isSourceRewound } from '../succession.ts';
+import { answerWith, callFence, reasonsOf } from './fence-calls.ts';
+import { forced } from './fence.ts';
+import { sealing } from './promoter.ts';
+import type { LivenessCheck } from './liveness-check.ts';
+import type { RecordCopy } from './record-copy.ts';
+import { isSealing, type Promoted } from './stages.ts';
+import type { ListedStandby } from './standby-list.ts';
+import type { MirrorContext } from '../context.ts';
 
 interface PromoteOptions extends MirrorContext {
   readonly liveness: LivenessCheck;

@@ -1,16 +1,16 @@
 // Advances a promotion through its stages (stages.ts), on the leader of the meta group. A step stores its result only
 // if the stage has not changed meanwhile. So a step that `--force` or another leader has overtaken changes nothing.
 
-import { CairnError } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { BACKUP_PLAN } from '../../backup/plan.js';
-import type { MirrorState } from '../state.js';
-import { isSourceRewound } from '../succession.js';
-import { answerWith, callFence, reasonsOf } from './fence-calls.js';
-import { RecordCopy } from './record-copy.js';
-import type { Fencing, Promotion, Sealing } from './stages.js';
-import { Undo } from './undo.js';
-import type { MirrorContext } from '../context.js';
+import { CairnError } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { BACKUP_PLAN } from '../../backup/plan.ts';
+import type { MirrorState } from '../state.ts';
+import { isSourceRewound } from '../succession.ts';
+import { answerWith, callFence, reasonsOf } from './fence-calls.ts';
+import { RecordCopy } from './record-copy.ts';
+import type { Fencing, Promotion, Sealing } from './stages.ts';
+import { Undo } from './undo.ts';
+import type { MirrorContext } from '../context.ts';
 
 /**
  * The ancestors are limited, because each heartbeat carries them. A mirror that misses more promotions must start

@@ -5,16 +5,16 @@
 // record, even if the promotion is abandoned or forced later. The long passes run while the source still accepts
 // writes, and the last pass runs after the fence.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Revision } from '../../../base/times.js';
-import { Backoff } from '../../../ports/backoff.js';
-import { retry, RETRYABLE } from '../../../replication/cluster/leader-rpc.js';
-import type { MirrorContext } from '../context.js';
-import { noSource } from '../forwarding.js';
-import type { MirrorAnswer } from '../link.js';
-import type { InheritedRecords } from '../state.js';
-import { originOf, partitionOfInherited } from './record-rows.js';
-import { rowsIn, type RecordRange } from './record-store.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { Revision } from '../../../base/times.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import { retry, RETRYABLE } from '../../../replication/cluster/leader-rpc.ts';
+import type { MirrorContext } from '../context.ts';
+import { noSource } from '../forwarding.ts';
+import type { MirrorAnswer } from '../link.ts';
+import type { InheritedRecords } from '../state.ts';
+import { originOf, partitionOfInherited } from './record-rows.ts';
+import { rowsIn, type RecordRange } from './record-store.ts';
 
 /** What a pass has stored so far. */
 interface Copied {

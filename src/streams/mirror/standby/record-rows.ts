@@ -8,20 +8,20 @@
 // The name of a session's write ends with its sequence number. So a row never changes, and copies may arrive in any
 // order.
 
-import { compareBytes, readUint53, writeUint53 } from '../../../base/bytes.js';
-import { xxHash32 } from '../../../base/hash.js';
-import type { PartitionLayout } from '../../../base/placement.js';
-import type { Revision } from '../../../base/times.js';
-import type { Retry } from '../../../database/commands/command.js';
-import { FINGERPRINT_BYTES, RECORD_PREFIX } from '../../../database/writes/idempotency/idempotency-keys.js';
-import type { RecordedAnswer } from '../../../database/writes/idempotency/recorded-answer.js';
+import { compareBytes, readUint53, writeUint53 } from '../../../base/bytes.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import type { PartitionLayout } from '../../../base/placement.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Retry } from '../../../database/commands/command.ts';
+import { FINGERPRINT_BYTES, RECORD_PREFIX } from '../../../database/writes/idempotency/idempotency-keys.ts';
+import type { RecordedAnswer } from '../../../database/writes/idempotency/recorded-answer.ts';
 import {
   FIRST_WRITE_PREFIX,
   INHERITED_NAME_AT,
   INHERITED_PREFIX,
   reservationPartitionOf,
-} from '../../../database/writes/idempotency/row-placement.js';
-import { LOST_ANSWER, SEQUENCE_BYTES, slotKeyOf } from '../../../database/writes/idempotency/sessions.js';
+} from '../../../database/writes/idempotency/row-placement.ts';
+import { LOST_ANSWER, SEQUENCE_BYTES, slotKeyOf } from '../../../database/writes/idempotency/sessions.ts';
 
 /** The partition of a former source that stored a record. */
 export interface Origin {

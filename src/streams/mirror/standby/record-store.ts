@@ -2,27 +2,27 @@
 // stores and finds them as inherited records (record-rows.ts). In these lists of rows, a row's record is the payload
 // alone, and its revision is the time at which the row expires.
 
-import { compareBytes, copyBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import type { Revision } from '../../../base/times.js';
-import type { Outcome } from '../../../database/commands/command.js';
-import { keyName, systemKey } from '../../../database/commands/key.js';
-import { INHERITED_PREFIX } from '../../../database/writes/idempotency/row-placement.js';
-import { Step, type Evaluation } from '../../../database/writes/step.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { Backoff } from '../../../ports/backoff.js';
-import { Slice } from '../../../ports/slice.js';
-import { retry, RETRYABLE } from '../../../replication/cluster/leader-rpc.js';
-import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
-import type { Group } from '../../../replication/groups/group.js';
-import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.js';
-import type { Rpc } from '../../../replication/peers/rpc.js';
-import { isAbsentAt, recordExpiresAt, recordPayloadStart } from '../../../storage/lsm/record.js';
-import { LATEST, makeRowKey, RETRIES, SPACE_BYTES, spaceOf } from '../../../storage/lsm/row-key.js';
-import type { PartitionsOptions } from '../partitions.js';
-import { NO_ROWS, openRows, RowList, withRows } from '../row-list.js';
-import { inheritedRowOf, withoutAnswer, type RecordRow } from './record-rows.js';
+import { compareBytes, copyBytes } from '../../../base/bytes.ts';
+import { CairnError } from '../../../base/errors.ts';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import type { Revision } from '../../../base/times.ts';
+import type { Outcome } from '../../../database/commands/command.ts';
+import { keyName, systemKey } from '../../../database/commands/key.ts';
+import { INHERITED_PREFIX } from '../../../database/writes/idempotency/row-placement.ts';
+import { Step, type Evaluation } from '../../../database/writes/step.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { Backoff } from '../../../ports/backoff.ts';
+import { Slice } from '../../../ports/slice.ts';
+import { retry, RETRYABLE } from '../../../replication/cluster/leader-rpc.ts';
+import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.ts';
+import type { Group } from '../../../replication/groups/group.ts';
+import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.ts';
+import type { Rpc } from '../../../replication/peers/rpc.ts';
+import { isAbsentAt, recordExpiresAt, recordPayloadStart } from '../../../storage/lsm/record.ts';
+import { LATEST, makeRowKey, RETRIES, SPACE_BYTES, spaceOf } from '../../../storage/lsm/row-key.ts';
+import type { PartitionsOptions } from '../partitions.ts';
+import { NO_ROWS, openRows, RowList, withRows } from '../row-list.ts';
+import { inheritedRowOf, withoutAnswer, type RecordRow } from './record-rows.ts';
 
 export interface ExpiringRow extends RecordRow {
   readonly expiresAt: Revision;

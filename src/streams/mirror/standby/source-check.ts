@@ -10,15 +10,15 @@
 // Clients wait for their writes, so the hold on writes also ends if another node accepts writes, or if the only standby
 // responds that it is still a mirror.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import { every } from '../../../replication/cluster/jobs.js';
-import type { JobHold } from '../../../replication/cluster/mirror-role.js';
-import { sleep, succeedsWithin } from '../../../ports/backoff.js';
-import type { Timer } from '../../../ports/clock.js';
-import { FENCE_OUTCOMES } from './fence-calls.js';
-import type { LivenessCheck } from './liveness-check.js';
-import type { MirrorContext } from '../context.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
+import { every } from '../../../replication/cluster/jobs.ts';
+import type { JobHold } from '../../../replication/cluster/mirror-role.ts';
+import { sleep, succeedsWithin } from '../../../ports/backoff.ts';
+import type { Timer } from '../../../ports/clock.ts';
+import { FENCE_OUTCOMES } from './fence-calls.ts';
+import type { LivenessCheck } from './liveness-check.ts';
+import type { MirrorContext } from '../context.ts';
 
 const TICK_MS = 1000;
 const POLL_MS = 100;

@@ -1,8 +1,8 @@
 // The state of a fence or a promotion in the setting `mirror`. Each stage is stored before its work begins, and that
 // work is idempotent. So any later leader of the meta group can resume the stage.
 
-import type { Revision } from '../../../base/times.js';
-import type { ListedStandby } from './standby-list.js';
+import type { Revision } from '../../../base/times.ts';
+import type { ListedStandby } from './standby-list.ts';
 
 /** Records that a source was demoted for a standby. The fence ends when the cluster adopts another lineage. */
 export interface Fence {

@@ -3,18 +3,18 @@
 // watermark of its last heartbeat. Every node retains the history from there on, within the same limits as for feeds
 // (rule consumers-keep-their-history).
 
-import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { StandbyJson } from '../../../base/mirror-json.js';
-import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { defineSetting, type Setting, type Settings, type Versioned } from '../../../replication/cluster/settings.js';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.ts';
+import type { StandbyJson } from '../../../base/mirror-json.ts';
+import { REVISIONS_PER_MS, type Revision } from '../../../base/times.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { defineSetting, type Setting, type Settings, type Versioned } from '../../../replication/cluster/settings.ts';
 import {
   type Consumers,
   DEFAULT_HOLD_LIMITS,
   StoredHolds,
   type StoredConsumer,
   type StoredHoldLimits,
-} from '../../../database/watch/consumer.js';
+} from '../../../database/watch/consumer.ts';
 
 const MAX_STANDBYS = 8;
 /** A watermark is stored at most this often. That is a little less than the time between two heartbeats. */

@@ -5,17 +5,17 @@
 // setting alone. The leader of the meta group repeats the step until the setting changes (task-runner.ts). A new leader
 // therefore continues where the old leader stopped. README.md lists the steps.
 
-import type { PromotionJson } from '../../../base/promotion-json.js';
-import type { MirrorState } from '../state.js';
-import { Fences } from './fence.js';
-import { promote } from './promote.js';
-import { Promoter } from './promoter.js';
-import type { LivenessCheck } from './liveness-check.js';
-import { isSealing, type FormerSource } from './stages.js';
-import { TaskRunner, type Task } from './task-runner.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { answerWith, callFence, isLineageOver, reasonsOf } from './fence-calls.js';
-import type { MirrorContext } from '../context.js';
+import type { PromotionJson } from '../../../base/promotion-json.ts';
+import type { MirrorState } from '../state.ts';
+import { Fences } from './fence.ts';
+import { promote } from './promote.ts';
+import { Promoter } from './promoter.ts';
+import type { LivenessCheck } from './liveness-check.ts';
+import { isSealing, type FormerSource } from './stages.ts';
+import { TaskRunner, type Task } from './task-runner.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { answerWith, callFence, isLineageOver, reasonsOf } from './fence-calls.ts';
+import type { MirrorContext } from '../context.ts';
 
 const RETRY_MS = 200;
 const FENCE_INTERVAL_MS = 1000;

@@ -1,10 +1,10 @@
 // Runs the task that the setting `mirror` currently requires, on the leader of the meta group. The task is repeated
 // until the setting requires another task. Without a task, no timer runs.
 
-import { errorOrThrow } from '../../../base/errors.js';
-import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { every } from '../../../replication/cluster/jobs.js';
-import type { Timer } from '../../../ports/clock.js';
+import { errorOrThrow } from '../../../base/errors.ts';
+import type { ClusterContext } from '../../../replication/cluster/context.ts';
+import { every } from '../../../replication/cluster/jobs.ts';
+import type { Timer } from '../../../ports/clock.ts';
 
 export interface Task {
   /** Identifies the task: tasks with the same name do the same work. */

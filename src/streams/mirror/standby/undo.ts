@@ -7,21 +7,21 @@
 // (role.ts), and one replica with that history is enough. If no replica has it, the partition is reverted as far as its
 // history allows, and the promotion reports the partition as *inexact*.
 
-import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { immediateSuccessor } from '../../../base/key-ranges.js';
-import { Semaphore } from '../../../base/semaphore.js';
-import type { Revision } from '../../../base/times.js';
-import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
-import { peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { isAbsentAt, TOMBSTONE_RECORD } from '../../../storage/lsm/record.js';
-import { LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
-import { Slice } from '../../../ports/slice.js';
-import { historyGone, mustBeKept } from '../../../storage/engine/history-gone.js';
-import type { Applied } from '../partitions.js';
-import { NO_ROWS, RowList } from '../row-list.js';
-import type { MirrorContext } from '../context.js';
+import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.ts';
+import { CairnError, errorOrThrow } from '../../../base/errors.ts';
+import { xxHash32 } from '../../../base/hash.ts';
+import { immediateSuccessor } from '../../../base/key-ranges.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import type { Revision } from '../../../base/times.ts';
+import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.ts';
+import { peerWire } from '../../../encoding/codec/peer-protocol.ts';
+import { isAbsentAt, TOMBSTONE_RECORD } from '../../../storage/lsm/record.ts';
+import { LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.ts';
+import { Slice } from '../../../ports/slice.ts';
+import { historyGone, mustBeKept } from '../../../storage/engine/history-gone.ts';
+import type { Applied } from '../partitions.ts';
+import { NO_ROWS, RowList } from '../row-list.ts';
+import type { MirrorContext } from '../context.ts';
 
 export interface UndoPlan {
   readonly generation: number;

@@ -9,10 +9,10 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startServer, type ServerProcess } from '../../../integration/server-process.js';
-import { nodeUrl } from '../../../../src/cli/connect/call-http.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startServer, type ServerProcess } from '../../../integration/server-process.ts';
+import { nodeUrl } from '../../../../src/cli/connect/call-http.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 const PASSWORD = 'correct horse battery';

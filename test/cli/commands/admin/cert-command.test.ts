@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { chmodSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 test('`cairn cert renew` with a wrong name tells which certificates there are', async (t) => {
   const directory = temporaryDirectory(t);

@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import type { ClusterStatus } from '../../../../src/base/cluster-json.js';
-import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import type { ClusterStatus } from '../../../../src/base/cluster-json.ts';
+import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.ts';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 interface GroupPart {
   readonly leader: string | null;

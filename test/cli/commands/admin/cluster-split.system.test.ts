@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SplitProgress } from '../../../../src/base/split-json.js';
-import { Cluster } from '../../../integration/cluster-processes.js';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import type { SplitProgress } from '../../../../src/base/split-json.ts';
+import { Cluster } from '../../../integration/cluster-processes.ts';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 test('cluster split waits for a node that is down, can be cancelled, and ends after the switch', async (t) => {
   const cluster = await Cluster.start(temporaryDirectory(t), { partitions: 1 });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { SplitJson, SplitProgress } from '../../../../src/base/split-json.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
-import { startMemoryManagement } from '../../../server/api/management/memory-management.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { SplitJson, SplitProgress } from '../../../../src/base/split-json.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
+import { startMemoryManagement } from '../../../server/api/management/memory-management.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const DONE: SplitProgress = { partitions: 8, automatic: false, split: null, nodes: [] };
 const UNSPLIT: SplitProgress = { ...DONE, partitions: 1 };

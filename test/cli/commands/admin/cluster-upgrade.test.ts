@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
-import { run } from '../../../../src/cli/program.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.ts';
+import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.ts';
+import { run } from '../../../../src/cli/program.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 /** The highest version of a node. The first node is the one that the command asks. */
 type Runs = number | 'silent';

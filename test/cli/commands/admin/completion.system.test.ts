@@ -5,8 +5,8 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli } from '../../run-cli.js';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli } from '../../run-cli.ts';
 
 const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 

@@ -4,10 +4,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
-import { runCli } from '../../run-cli.js';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.ts';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
+import { runCli } from '../../run-cli.ts';
 
 test('doctor and status warn of a missing key, and doctor of a plain backup beside any encrypted node', async (t) => {
   let [backup, keyOfN2] = [{} as object, 'plain'];

@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import { replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
-import { NodeDisk } from '../../../../src/platform/disk/node-disk.js';
-import { NodeRandom } from '../../../../src/platform/node-random.js';
-import { manifestName, RECORDS_START } from '../../../../src/storage/engine/manifest/format.js';
-import { ManifestKeys } from '../../../../src/storage/engine/manifest/manifest-keys.js';
-import { Manifest } from '../../../../src/storage/engine/manifest/manifest.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import { replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.ts';
+import { NodeDisk } from '../../../../src/platform/disk/node-disk.ts';
+import { NodeRandom } from '../../../../src/platform/node-random.ts';
+import { manifestName, RECORDS_START } from '../../../../src/storage/engine/manifest/format.ts';
+import { ManifestKeys } from '../../../../src/storage/engine/manifest/manifest-keys.ts';
+import { Manifest } from '../../../../src/storage/engine/manifest/manifest.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli } from '../../run-cli.ts';
 
 test('doctor fails on a damaged or missing metadata file, and needs no encryption key for that', async (t) => {
   const [dataDir, disk] = [temporaryDirectory(t), new NodeDisk()];

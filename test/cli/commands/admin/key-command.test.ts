@@ -5,15 +5,15 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import { keyIdText } from '../../../../src/base/key-id.js';
-import { clusterFindings } from '../../../../src/cli/commands/admin/doctor-cluster.js';
-import { keyLine, parseKeys } from '../../../../src/encoding/codec/encryption-keys.js';
-import type { EncryptionStatus } from '../../../../src/base/encryption-status.js';
-import { testKey } from '../../../encoding/codec/test-keys.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
-import { runCli } from '../../run-cli.js';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.ts';
+import { keyIdText } from '../../../../src/base/key-id.ts';
+import { clusterFindings } from '../../../../src/cli/commands/admin/doctor-cluster.ts';
+import { keyLine, parseKeys } from '../../../../src/encoding/codec/encryption-keys.ts';
+import type { EncryptionStatus } from '../../../../src/base/encryption-status.ts';
+import { testKey } from '../../../encoding/codec/test-keys.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
+import { runCli } from '../../run-cli.ts';
 
 type Reported = EncryptionStatus | 'silent';
 

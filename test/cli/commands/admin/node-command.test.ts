@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { runCli } from '../../run-cli.js';
+import { runCli } from '../../run-cli.ts';
 
 test('a node is told to lead a partition through any management port, and a refusal is shown', async (t) => {
   const asked: string[] = [];

@@ -3,10 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { cpSync, existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Cluster } from '../../../integration/cluster-processes.js';
-import { afterwards, inParallel, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { GuardedNode } from '../../../server/node/guarded-node.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { Cluster } from '../../../integration/cluster-processes.ts';
+import { afterwards, inParallel, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { GuardedNode } from '../../../server/node/guarded-node.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const addressOf = (cluster: Cluster, name: string): string =>
   `${cluster.host}:${cluster.servers.get(name)!.managementPort}`;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { runCli } from '../../run-cli.js';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { runCli } from '../../run-cli.ts';
 
 test('a range rule is listed, and is unchanged when the output of `role get` is set again', async (t) => {
   const data = temporaryDirectory(t);

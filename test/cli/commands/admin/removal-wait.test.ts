@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
-import type { ClusterStatus, MembersStatus, NodeEntry } from '../../../../src/base/cluster-json.js';
-import { awaitedByRemoval, confirmCopies, throwIfCancelled } from '../../../../src/cli/commands/admin/node-command.js';
+import type { ClusterStatus, MembersStatus, NodeEntry } from '../../../../src/base/cluster-json.ts';
+import { awaitedByRemoval, confirmCopies, throwIfCancelled } from '../../../../src/cli/commands/admin/node-command.ts';
 
 function awaited(target: Partial<NodeEntry>, leader: string | null = 'n1'): string {
   const members = {

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
-import { examples } from '../../../../src/cli/commands/dev/playground-command.js';
-import { openHome } from '../../../../src/cli/commands/dev/playground/home.js';
-import type { PlaygroundNode } from '../../../../src/cli/commands/dev/playground/playground.js';
-import { zoneList } from '../../../../src/cli/commands/dev/playground/zones.js';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { PlaygroundProcess } from '../../playground-process.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.ts';
+import { examples } from '../../../../src/cli/commands/dev/playground-command.ts';
+import { openHome } from '../../../../src/cli/commands/dev/playground/home.ts';
+import type { PlaygroundNode } from '../../../../src/cli/commands/dev/playground/playground.ts';
+import { zoneList } from '../../../../src/cli/commands/dev/playground/zones.ts';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { PlaygroundProcess } from '../../playground-process.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 test('a playground with zones, as the commands show it before and after the loss of one', async (t) => {
   const flags = ['--zones', 'eu,us,ap', '--port', `${await localPort(12)}`, '--', '--partitions', '4'];

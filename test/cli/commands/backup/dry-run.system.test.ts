@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import test from 'node:test';
-import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { cairn, done, ready, secure, setUpAsIn, type Ports } from '../mirror/secured-source.js';
+import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { cairn, done, ready, secure, setUpAsIn, type Ports } from '../mirror/secured-source.ts';
 
 test('a dry run changes nothing, and ends as the restore does', async (t) => {
   const folder = temporaryDirectory(t);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { keyspaceRevision, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
-import type { Item } from '../../../../src/cli/commands/transfer/import/format.js';
-import { ImportLocks } from '../../../../src/cli/commands/transfer/import/import-locks.js';
-import { CALLS_OF } from '../../../../src/client/calls.js';
-import { AuthError, type CairnClient } from '../../../../src/client/index.js';
-import { until } from '../../../integration/data-directory.js';
-import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
-import { changes, keyspaceNode, LEASE } from '../etcd/keyspace-node.js';
+import { keyspaceRevision, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.ts';
+import type { Item } from '../../../../src/cli/commands/transfer/import/format.ts';
+import { ImportLocks } from '../../../../src/cli/commands/transfer/import/import-locks.ts';
+import { CALLS_OF } from '../../../../src/client/calls.ts';
+import { AuthError, type CairnClient } from '../../../../src/client/index.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.ts';
+import { changes, keyspaceNode, LEASE } from '../etcd/keyspace-node.ts';
 
 const ENDED_LEASE = 0x694d_77aa_9e38_260fn;
 

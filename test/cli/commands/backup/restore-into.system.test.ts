@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { revisionToMs } from '../../../../src/base/times.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { deletion, folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
-import { runCli } from '../../run-cli.js';
-import { keyspaceNode } from '../etcd/keyspace-node.js';
+import { revisionToMs } from '../../../../src/base/times.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { deletion, folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.ts';
+import { runCli } from '../../run-cli.ts';
+import { keyspaceNode } from '../etcd/keyspace-node.ts';
 
 const FAR = new Date('2090-01-31T12:00:00Z');
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test, type TestContext } from 'node:test';
-import { run } from '../../../../src/cli/program.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { put, remove } from '../../../../sim/writing.js';
-import { runCli } from '../../run-cli.js';
+import { run } from '../../../../src/cli/program.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { put, remove } from '../../../../sim/writing.ts';
+import { runCli } from '../../run-cli.ts';
 
 const FAR_MS = Date.parse('2090-01-31T12:00:00Z');
 

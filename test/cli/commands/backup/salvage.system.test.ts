@@ -5,22 +5,22 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { revisionToMs } from '../../../../src/base/times.js';
-import { DataDirectoryLock } from '../../../../src/platform/disk/data-directory-lock.js';
-import type { SalvageReport } from '../../../../src/server/salvage/salvage.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { BUCKET, CREDENTIALS, REGION, S3Server } from '../../../platform/backup/s3-server.js';
-import { projectRoot } from '../../../tidy/source-tree.js';
-import { assertRestored, restore } from '../../../upgrade/backups.js';
-import { TODAY } from '../../../upgrade/builds.js';
-import { checkBackup } from '../../../upgrade/check-data.js';
-import { keyFlags } from '../../../upgrade/encryption.js';
-import { fixturesOf } from '../../../upgrade/fixtures.js';
-import { nodesOf } from '../../../upgrade/nodes.js';
-import { RELEASES } from '../../../upgrade/releases.js';
-import { newestRevision, readState } from '../../../upgrade/stored-state.js';
-import type { Written } from '../../../upgrade/write-data.js';
-import { runCli } from '../../run-cli.js';
+import { revisionToMs } from '../../../../src/base/times.ts';
+import { DataDirectoryLock } from '../../../../src/platform/disk/data-directory-lock.ts';
+import type { SalvageReport } from '../../../../src/server/salvage/salvage.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { BUCKET, CREDENTIALS, REGION, S3Server } from '../../../platform/backup/s3-server.ts';
+import { projectRoot } from '../../../tidy/source-tree.ts';
+import { assertRestored, restore } from '../../../upgrade/backups.ts';
+import { TODAY } from '../../../upgrade/builds.ts';
+import { checkBackup } from '../../../upgrade/check-data.ts';
+import { keyFlags } from '../../../upgrade/encryption.ts';
+import { fixturesOf } from '../../../upgrade/fixtures.ts';
+import { nodesOf } from '../../../upgrade/nodes.ts';
+import { RELEASES } from '../../../upgrade/releases.ts';
+import { newestRevision, readState } from '../../../upgrade/stored-state.ts';
+import type { Written } from '../../../upgrade/write-data.ts';
+import { runCli } from '../../run-cli.ts';
 
 /** A fixture has a killed node in `n1`, with data in its tables, in its log, and in an open transaction. */
 function unpack(name: string, folder: string): string {

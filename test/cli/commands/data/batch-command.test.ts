@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.js';
-import { OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.ts';
+import { OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 type Cairn = (commandLine: readonly string[], input?: string | Uint8Array) => Promise<Ran>;
 

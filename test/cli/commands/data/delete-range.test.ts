@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { run } from '../../../../src/cli/program.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import type { MemoryService } from '../../../database/service/memory-service.js';
-import { put } from '../../../../sim/writing.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { run } from '../../../../src/cli/program.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import type { MemoryService } from '../../../database/service/memory-service.ts';
+import { put } from '../../../../sim/writing.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 interface Node {
   readonly service: MemoryService;

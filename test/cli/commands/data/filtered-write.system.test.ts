@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { CairnClient, FilteredWriteError, type FilteredWriteResult } from '../../../../src/client/index.js';
+import { CairnClient, FilteredWriteError, type FilteredWriteResult } from '../../../../src/client/index.ts';
 import {
   decodeRequest,
   encodeResponseFrame,
@@ -10,13 +10,13 @@ import {
   PROTOCOL_MINOR,
   type Request,
   type ResponseFields,
-} from '../../../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.js';
-import { proxy } from '../../../client/proxy.js';
-import { afterwards, until } from '../../../integration/data-directory.js';
-import { GuardedNode } from '../../../server/node/guarded-node.js';
-import { WatchedNode } from '../../../server/node/watched-node.js';
-import { runCli, type Ran } from '../../run-cli.js';
+} from '../../../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.ts';
+import { proxy } from '../../../client/proxy.ts';
+import { afterwards, until } from '../../../integration/data-directory.ts';
+import { GuardedNode } from '../../../server/node/guarded-node.ts';
+import { WatchedNode } from '../../../server/node/watched-node.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const node = await WatchedNode.shared();
 const ORIGIN = `http://127.0.0.1:${node.running.httpPort}`;

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { run } from '../../../../src/cli/program.js';
-import { hashKey, type Key } from '../../../../src/database/commands/key.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import type { MemoryService } from '../../../database/service/memory-service.js';
-import { put, remove, type PutOptions } from '../../../../sim/writing.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { run } from '../../../../src/cli/program.ts';
+import { hashKey, type Key } from '../../../../src/database/commands/key.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import type { MemoryService } from '../../../database/service/memory-service.ts';
+import { put, remove, type PutOptions } from '../../../../sim/writing.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 /** A node with the key "a", and its command line. */
 class Node {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 /** Starts a node with these values. The function takes a command line with spaces between its words. */
 async function nodeWith(t: TestContext, values: Record<string, string>): Promise<(line: string) => Promise<Ran>> {

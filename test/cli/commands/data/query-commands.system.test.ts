@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { WatchedNode } from '../../../server/node/watched-node.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { WatchedNode } from '../../../server/node/watched-node.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const { running } = await WatchedNode.shared();
 const NODE = ['--url', `http://127.0.0.1:${running.httpPort}`];

@@ -3,12 +3,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import { run } from '../../../../src/cli/program.js';
-import { schemaTypes, typeName } from '../../../../src/cli/commands/data/schema-types.js';
-import { startFixture } from '../../../server/api/http/http-fixture.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import { run } from '../../../../src/cli/program.ts';
+import { schemaTypes, typeName } from '../../../../src/cli/commands/data/schema-types.ts';
+import { startFixture } from '../../../server/api/http/http-fixture.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 interface Node {
   readonly put: (key: string, value: unknown) => Promise<number>;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 type Cairn = (commandLine: readonly string[], input?: string) => Promise<Ran>;
 

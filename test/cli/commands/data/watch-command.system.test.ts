@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
-import type { CairnClient } from '../../../../src/client/index.js';
-import { WatchedNode } from '../../../server/node/watched-node.js';
-import { proxy } from '../../../client/proxy.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import type { CairnClient } from '../../../../src/client/index.ts';
+import { WatchedNode } from '../../../server/node/watched-node.ts';
+import { proxy } from '../../../client/proxy.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const node = await WatchedNode.shared();
 

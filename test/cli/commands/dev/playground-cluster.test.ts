@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.js';
-import type { PlaygroundNode } from '../../../../src/cli/commands/dev/playground/playground.js';
-import { isAlive, PlaygroundProcess } from '../../playground-process.js';
-import { runCli } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import type { Overview } from '../../../../src/cli/commands/admin/cluster/overview.ts';
+import type { PlaygroundNode } from '../../../../src/cli/commands/dev/playground/playground.ts';
+import { isAlive, PlaygroundProcess } from '../../playground-process.ts';
+import { runCli } from '../../run-cli.ts';
 
 async function put({ http }: PlaygroundNode, key: string): Promise<number> {
   const body = '{"value":1}';

@@ -3,13 +3,13 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import { consoleLogin } from '../../../../src/cli/commands/dev/playground-command.js';
-import { etcdExamples } from '../../../../src/cli/commands/dev/playground/etcd.js';
-import type { Administrator } from '../../../../src/cli/commands/dev/playground/secure.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { PlaygroundProcess } from '../../playground-process.js';
-import { runCli } from '../../run-cli.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import { consoleLogin } from '../../../../src/cli/commands/dev/playground-command.ts';
+import { etcdExamples } from '../../../../src/cli/commands/dev/playground/etcd.ts';
+import type { Administrator } from '../../../../src/cli/commands/dev/playground/secure.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { PlaygroundProcess } from '../../playground-process.ts';
+import { runCli } from '../../run-cli.ts';
 
 test('a secure playground lets only its administrator in, by URL and by context, also in the next run', async (t) => {
   const HOME = temporaryDirectory(t);

@@ -6,19 +6,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { localPort } from '../../../../bench/runner/loopback.js';
-import { SAME_REQUEST_MS } from '../../../../src/cli/process/end-signals.js';
-import { commandName } from '../../../../src/cli/command-name.js';
-import { examples } from '../../../../src/cli/commands/dev/playground-command.js';
-import { choosePorts } from '../../../../src/cli/commands/dev/playground/addresses.js';
-import { openHome } from '../../../../src/cli/commands/dev/playground/home.js';
+import { localPort } from '../../../../bench/runner/loopback.ts';
+import { SAME_REQUEST_MS } from '../../../../src/cli/process/end-signals.ts';
+import { commandName } from '../../../../src/cli/command-name.ts';
+import { examples } from '../../../../src/cli/commands/dev/playground-command.ts';
+import { choosePorts } from '../../../../src/cli/commands/dev/playground/addresses.ts';
+import { openHome } from '../../../../src/cli/commands/dev/playground/home.ts';
 import {
   Playground,
   readLogLine,
   type PlaygroundNode,
-} from '../../../../src/cli/commands/dev/playground/playground.js';
-import { until } from '../../../integration/data-directory.js';
-import { PlaygroundProcess } from '../../playground-process.js';
+} from '../../../../src/cli/commands/dev/playground/playground.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { PlaygroundProcess } from '../../playground-process.ts';
 
 function directory(t: TestContext): string {
   const name = mkdtempSync(join(tmpdir(), 'cairn-test-playground-'));

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
-import { importsOf } from '../../../tidy/imports.js';
-import { projectRoot, readSourceTree } from '../../../tidy/source-tree.js';
-import { runCli } from '../../run-cli.js';
+import { importsOf } from '../../../tidy/imports.ts';
+import { projectRoot, readSourceTree } from '../../../tidy/source-tree.ts';
+import { runCli } from '../../run-cli.ts';
 
 test('cairn sim passes its options on to the simulator, and gives its exit code', async () => {
   const help = await runCli(['sim', '--help']);

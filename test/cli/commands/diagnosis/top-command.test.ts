@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LoadEntry, LoadJson } from '../../../../src/base/diagnosis-json.js';
-import { screenOf } from '../../../../src/cli/commands/diagnosis/top-command.js';
+import type { LoadEntry, LoadJson } from '../../../../src/base/diagnosis-json.ts';
+import { screenOf } from '../../../../src/cli/commands/diagnosis/top-command.ts';
 
 /** Each measure has five leaders of its own, such as `key-bytes-0`. */
 function entriesOf(list: string): LoadEntry[] {

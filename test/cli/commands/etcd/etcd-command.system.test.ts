@@ -5,12 +5,12 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { enableKeyspace, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
-import { CairnClient } from '../../../../src/client/index.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { changes, keyspaceNode, LEASE } from './keyspace-node.js';
+import { enableKeyspace, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.ts';
+import { CairnClient } from '../../../../src/client/index.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { changes, keyspaceNode, LEASE } from './keyspace-node.ts';
 
 test('the keyspace is enabled once no key is in the way, and its status says so', async (t) => {
   const { cairn, run, client } = await keyspaceNode(t);

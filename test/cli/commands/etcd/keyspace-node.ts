@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
-import { CairnClient } from '../../../../src/client/index.js';
-import type { EtcdWrite, KeyValue, TxnResponse } from '../../../../src/encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields } from '../../../../src/encoding/codec/etcd-protocol.js';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.ts';
+import { CairnClient } from '../../../../src/client/index.ts';
+import type { EtcdWrite, KeyValue, TxnResponse } from '../../../../src/encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcd, type Fields } from '../../../../src/encoding/codec/etcd-protocol.ts';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 /** An id that no JSON number can hold. */
 export const LEASE = 0xf234_5678_9abc_def1n;

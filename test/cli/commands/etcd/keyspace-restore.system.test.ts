@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
-import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
-import { Prng } from '../../../../sim/prng.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { Target } from '../../../../src/cli/commands/etcd/import/target.js';
-import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
-import type { CairnClient } from '../../../../src/client/index.js';
-import type { EtcdResult, EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
-import { sleep } from '../../../../src/ports/backoff.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startServer } from '../../../integration/server-process.js';
-import { SimNode } from '../../../server/node/sim-node.js';
-import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
-import { runCli } from '../../run-cli.js';
-import { changes, complete, keyspaceNode, LEASE, LIST, listed } from './keyspace-node.js';
+import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget } from '../../../../sim/ports/memory-target.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { Target } from '../../../../src/cli/commands/etcd/import/target.ts';
+import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.ts';
+import type { CairnClient } from '../../../../src/client/index.ts';
+import type { EtcdResult, EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.ts';
+import { sleep } from '../../../../src/ports/backoff.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startServer } from '../../../integration/server-process.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
+import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.ts';
+import { runCli } from '../../run-cli.ts';
+import { changes, complete, keyspaceNode, LEASE, LIST, listed } from './keyspace-node.ts';
 
 /** A simulated node writes the backup. `past` is in its full backup, and `newest` also needs its incremental files. */
 async function backUp(t: TestContext, { scansCluster = false } = {}) {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import type { MirrorStatusJson } from '../../../../src/base/mirror-json.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { cairn, done, ready, secure, setUpAsIn, type Ports } from './secured-source.js';
+import type { MirrorStatusJson } from '../../../../src/base/mirror-json.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { cairn, done, ready, secure, setUpAsIn, type Ports } from './secured-source.ts';
 
 function manage(node: Ports, token: string, address: string, method = 'GET'): Promise<Response> {
   const headers = token === '' ? {} : { Authorization: `Bearer ${token}` };

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
-import { Loopback } from '../../../../bench/runner/loopback.js';
-import type { MirrorStatusJson } from '../../../../src/base/mirror-json.js';
-import type { RunningNode } from '../../../../src/main.js';
-import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { cairn, done, ready, secure, setUpAsIn } from './secured-source.js';
+import { Loopback } from '../../../../bench/runner/loopback.ts';
+import type { MirrorStatusJson } from '../../../../src/base/mirror-json.ts';
+import type { RunningNode } from '../../../../src/main.ts';
+import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { cairn, done, ready, secure, setUpAsIn } from './secured-source.ts';
 
 // Each step begins where the one before has ended.
 test('a standby that is set up as standby.md says', async (t) => {

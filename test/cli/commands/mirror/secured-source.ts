@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
-import type { RunningNode } from '../../../../src/main.js';
-import { read } from '../../../docs/pages.js';
-import { until } from '../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import type { RunningNode } from '../../../../src/main.ts';
+import { read } from '../../../docs/pages.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const PASSWORD = 'battery staple';
 

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startServer } from '../../../integration/server-process.js';
-import { startPluginNode, type PluginNode } from '../../../plugins/runtime/start-plugin-node.js';
-import { onnxModel } from '../../../plugins/models/onnx-writer.js';
-import { scaleModel } from '../../../plugins/models/sample-models.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startServer } from '../../../integration/server-process.ts';
+import { startPluginNode, type PluginNode } from '../../../plugins/runtime/start-plugin-node.ts';
+import { onnxModel } from '../../../plugins/models/onnx-writer.ts';
+import { scaleModel } from '../../../plugins/models/sample-models.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 let node: PluginNode;
 

@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'node:test';
-import type { PluginsJson } from '../../../../src/base/plugin-json.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import type { PluginsJson } from '../../../../src/base/plugin-json.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const LIST: PluginsJson = {
   items: [

@@ -10,12 +10,12 @@ import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { loadDuckDb } from '../../../../src/cli/commands/sql/duckdb.js';
-import { sqlString } from '../../../../src/cli/commands/sql/sql-text.js';
-import { run } from '../../../../src/cli/program.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { loadDuckDb } from '../../../../src/cli/commands/sql/duckdb.ts';
+import { sqlString } from '../../../../src/cli/commands/sql/sql-text.ts';
+import { run } from '../../../../src/cli/program.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 const ENDLESS = 'SELECT * FROM range(1000000000000)';

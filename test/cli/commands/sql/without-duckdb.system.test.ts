@@ -3,9 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
-import { statementsOf } from '../../../../src/cli/commands/sql/sql-text.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { projectRoot } from '../../../tidy/source-tree.js';
+import { statementsOf } from '../../../../src/cli/commands/sql/sql-text.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { projectRoot } from '../../../tidy/source-tree.ts';
 
 test('in a project without DuckDB, or with an old version, the command says what to install, and where', (t) => {
   const project = temporaryDirectory(t);

@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { keyspaceNode } from '../etcd/keyspace-node.js';
+import { temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { keyspaceNode } from '../etcd/keyspace-node.ts';
 
 /** Its escapes exceed 1 MiB. */
 const INDENTED = `[\n${'\t'.repeat(360_000)}1]`;

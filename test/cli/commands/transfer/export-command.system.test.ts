@@ -8,17 +8,17 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { CairnError } from '../../../../src/base/errors.js';
+import { CairnError } from '../../../../src/base/errors.ts';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
   encodeRequestFrame,
-} from '../../../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../../../src/encoding/codec/frame.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import type { MemoryService } from '../../../database/service/memory-service.js';
-import { runCli, type Ran } from '../../run-cli.js';
+} from '../../../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../../../src/encoding/codec/frame.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import type { MemoryService } from '../../../database/service/memory-service.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 

@@ -3,9 +3,9 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { parse } from 'csv-parse/sync';
 import * as fc from 'fast-check';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
-import { runCli } from '../../run-cli.js';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { runCli } from '../../run-cli.ts';
 
 type Cairn = (words: readonly string[], input?: string) => Promise<string>;
 

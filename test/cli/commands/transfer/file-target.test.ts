@@ -3,8 +3,8 @@ import { readdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import { test } from 'node:test';
-import { FileTarget } from '../../../../src/cli/commands/transfer/file-target.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
+import { FileTarget } from '../../../../src/cli/commands/transfer/file-target.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
 
 test('a long export is synced while it is written, and a failure of that sync fails it', async (t) => {
   const directory = temporaryDirectory(t);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { startFixture } from '../../../server/api/http/http-fixture.js';
-import { startServer } from '../../../server/api/binary/harness.js';
-import { runCli, type Ran } from '../../run-cli.js';
+import { startFixture } from '../../../server/api/http/http-fixture.ts';
+import { startServer } from '../../../server/api/binary/harness.ts';
+import { runCli, type Ran } from '../../run-cli.ts';
 
 /** Three items as the HTTP API streams them, each line with its line feed. */
 async function exported(t: TestContext): Promise<string[]> {

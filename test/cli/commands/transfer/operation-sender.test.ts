@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import * as fc from 'fast-check';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { partitionOf } from '../../../../src/base/placement.js';
-import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.js';
-import { clientError } from '../../../../src/client/errors.js';
-import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.js';
-import { entryProblem, valueProblem } from '../../../../src/database/commands/write-limits.js';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { partitionOf } from '../../../../src/base/placement.ts';
+import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.ts';
+import { clientError } from '../../../../src/client/errors.ts';
+import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.ts';
+import { entryProblem, valueProblem } from '../../../../src/database/commands/write-limits.ts';
 
 interface Asked {
   readonly operations: readonly BatchOperation[];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Spool } from '../../../../src/cli/commands/transfer/spool.js';
+import { Spool } from '../../../../src/cli/commands/transfer/spool.ts';
 
 test('a spool gives its items back in order, from its file and from memory, more than once', async (t) => {
   const spool = new Spool<object>();

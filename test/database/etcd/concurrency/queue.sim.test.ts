@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { Prng } from '../../../../sim/prng.js';
-import { campaign, observe, proclaim, resign } from '../../../../src/database/etcd/concurrency/election.js';
-import { lock, unlock } from '../../../../src/database/etcd/concurrency/lock.js';
-import { Waiter } from '../../../../src/database/etcd/concurrency/waiter.js';
-import { bytes, text } from '../kv-world.js';
-import { LeaseWorld } from '../leases/lease-world.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { campaign, observe, proclaim, resign } from '../../../../src/database/etcd/concurrency/election.ts';
+import { lock, unlock } from '../../../../src/database/etcd/concurrency/lock.ts';
+import { Waiter } from '../../../../src/database/etcd/concurrency/waiter.ts';
+import { bytes, text } from '../kv-world.ts';
+import { LeaseWorld } from '../leases/lease-world.ts';
 
 const name = bytes('job');
 const CLIENT = { isOpen: true, whenWritable: () => null };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { ExpiryStep } from '../../../../src/database/etcd/leases/expiry-step.js';
-import type { Work } from '../../../../src/database/writes/step.js';
-import { grantWithKeys, LeaseWorld } from './lease-world.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { ExpiryStep } from '../../../../src/database/etcd/leases/expiry-step.ts';
+import type { Work } from '../../../../src/database/writes/step.ts';
+import { grantWithKeys, LeaseWorld } from './lease-world.ts';
 
 /** The deletions of these keys need several entries. */
 const MANY_KEYS = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(400, '.'));

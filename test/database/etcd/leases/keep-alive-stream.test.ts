@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { CairnError } from '../../../../src/base/errors.js';
-import { KeepAliveStream, MAX_OPEN_KEEP_ALIVES } from '../../../../src/database/etcd/leases/keep-alive-stream.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { KeepAliveStream, MAX_OPEN_KEEP_ALIVES } from '../../../../src/database/etcd/leases/keep-alive-stream.ts';
 
 /** A stream whose keep-alives complete when the test says so. */
 class Call {

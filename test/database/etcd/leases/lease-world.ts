@@ -1,10 +1,10 @@
 import type { TestContext } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { ALL_ETCD_KEYS } from '../../../../src/database/commands/etcd/layout.js';
-import type { Etcd } from '../../../../src/database/etcd/etcd.js';
-import type { EtcdLeases } from '../../../../src/database/etcd/leases/leases.js';
-import { decodeEtcd, encodeEtcd } from '../../../../src/encoding/codec/etcd-protocol.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { ALL_ETCD_KEYS } from '../../../../src/database/commands/etcd/layout.ts';
+import type { Etcd } from '../../../../src/database/etcd/etcd.ts';
+import type { EtcdLeases } from '../../../../src/database/etcd/leases/leases.ts';
+import { decodeEtcd, encodeEtcd } from '../../../../src/encoding/codec/etcd-protocol.ts';
 
 /** Resolves with the id of a new lease that has these keys. */
 export async function grantWithKeys(etcd: Etcd, TTL: number, keys: readonly string[], wanted = 0n): Promise<bigint> {

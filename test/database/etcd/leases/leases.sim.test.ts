@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Rule } from '../../../../src/base/roles.js';
-import { Grants } from '../../../../src/database/access/grants.js';
-import { Identity } from '../../../../src/database/access/identity.js';
-import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../../../src/database/commands/etcd/leases.js';
-import type { EtcdLeases } from '../../../../src/database/etcd/leases/leases.js';
-import { bytes, message } from '../kv-world.js';
-import { grantWithKeys, LeaseWorld } from './lease-world.js';
+import type { Rule } from '../../../../src/base/roles.ts';
+import { Grants } from '../../../../src/database/access/grants.ts';
+import { Identity } from '../../../../src/database/access/identity.ts';
+import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../../../src/database/commands/etcd/leases.ts';
+import type { EtcdLeases } from '../../../../src/database/etcd/leases/leases.ts';
+import { bytes, message } from '../kv-world.ts';
+import { grantWithKeys, LeaseWorld } from './lease-world.ts';
 
 const FORBIDDEN = { code: 'forbidden' };
 

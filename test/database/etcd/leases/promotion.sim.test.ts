@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { allKeys, grantWithKeys } from './lease-world.js';
+import { staged } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { allKeys, grantWithKeys } from './lease-world.ts';
 
 test('Rule leases-last-their-ttl: nothing expires on a standby, and each promotion restarts the ttl', () =>
   staged({ kind: 'standby', sourceNodes: 1, mirrorNodes: 1 }, async (world) => {

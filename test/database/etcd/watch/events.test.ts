@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { userRangeOf } from '../../../../src/database/commands/etcd/layout.js';
-import type { Outgoing } from '../../../../src/database/etcd/streams.js';
-import { EventSender } from '../../../../src/database/etcd/watch/events.js';
-import { Watcher } from '../../../../src/database/etcd/watch/watcher.js';
-import type { Change } from '../../../../src/database/watch/change.js';
-import type { SharedBytes } from '../../../../src/ports/grpc.js';
-import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
-import { ALL, nodeOf, WatchWorld } from './watch-world.js';
+import { userRangeOf } from '../../../../src/database/commands/etcd/layout.ts';
+import type { Outgoing } from '../../../../src/database/etcd/streams.ts';
+import { EventSender } from '../../../../src/database/etcd/watch/events.ts';
+import { Watcher } from '../../../../src/database/etcd/watch/watcher.ts';
+import type { Change } from '../../../../src/database/watch/change.ts';
+import type { SharedBytes } from '../../../../src/ports/grpc.ts';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.ts';
+import { ALL, nodeOf, WatchWorld } from './watch-world.ts';
 
 const PREVIOUS = { value: new Uint8Array(1 << 20), revision: 1, expiresAtMs: 0, contentType: '' };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { nodeOf, put, remove, span, WatchWorld } from './watch-world.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { nodeOf, put, remove, span, WatchWorld } from './watch-world.ts';
 
 const WINDOW = { historyWindowMs: 4000 };
 

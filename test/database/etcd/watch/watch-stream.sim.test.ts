@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Grants } from '../../../../src/database/access/grants.js';
-import type { FollowedWatch } from '../../../../src/database/access/guarded-service.js';
-import { Identity } from '../../../../src/database/access/identity.js';
-import { ALL, nodeOf, put, remove, span, WatchWorld } from './watch-world.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { Grants } from '../../../../src/database/access/grants.ts';
+import type { FollowedWatch } from '../../../../src/database/access/guarded-service.ts';
+import { Identity } from '../../../../src/database/access/identity.ts';
+import { ALL, nodeOf, put, remove, span, WatchWorld } from './watch-world.ts';
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => i);
 

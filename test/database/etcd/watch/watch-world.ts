@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { drawSwarm, type Swarm } from '../../../../sim/cluster/swarm.js';
-import { Prng } from '../../../../sim/prng.js';
-import type { CairnError } from '../../../../src/base/errors.js';
-import type { Identity } from '../../../../src/database/access/identity.js';
-import type { Outgoing, RequestHandler, ResponseStream } from '../../../../src/database/etcd/streams.js';
-import { decodedResponse } from '../../../../src/database/etcd/watch/events.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { drawSwarm, type Swarm } from '../../../../sim/cluster/swarm.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import type { CairnError } from '../../../../src/base/errors.ts';
+import type { Identity } from '../../../../src/database/access/identity.ts';
+import type { Outgoing, RequestHandler, ResponseStream } from '../../../../src/database/etcd/streams.ts';
+import { decodedResponse } from '../../../../src/database/etcd/watch/events.ts';
 import type {
   RequestOp,
   WatchCreateRequest,
   WatchRequest,
   WatchResponse,
-} from '../../../../src/encoding/codec/etcd-messages.js';
-import { decodeEtcd, encodeEtcd, type Fields } from '../../../../src/encoding/codec/etcd-protocol.js';
+} from '../../../../src/encoding/codec/etcd-messages.ts';
+import { decodeEtcd, encodeEtcd, type Fields } from '../../../../src/encoding/codec/etcd-protocol.ts';
 
 const text = (bytes: Uint8Array) => Buffer.from(bytes).toString();
 export const span = (key: string, end = '') => ({ key: Buffer.from(key), rangeEnd: Buffer.from(end) });

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { partitionOf } from '../../../../src/base/placement.js';
-import { indexRowPayload, IndexRows } from '../../../../src/database/commands/index-rows.js';
-import { parseQuery } from '../../../../src/encoding/json/query/parse-request.js';
-import { INDEXES, spaceOf } from '../../../../src/storage/lsm/row-key.js';
-import { encodeQueryCursor } from '../../../../src/database/queries/query-cursor.js';
-import { aggregate, keysOf, PARTITIONS, query, QueryWorld, TINY } from '../query-world.js';
-import { createIndexes, explain, ROOMY, valuesOf } from './indexed-world.js';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { partitionOf } from '../../../../src/base/placement.ts';
+import { indexRowPayload, IndexRows } from '../../../../src/database/commands/index-rows.ts';
+import { parseQuery } from '../../../../src/encoding/json/query/parse-request.ts';
+import { INDEXES, spaceOf } from '../../../../src/storage/lsm/row-key.ts';
+import { encodeQueryCursor } from '../../../../src/database/queries/query-cursor.ts';
+import { aggregate, keysOf, PARTITIONS, query, QueryWorld, TINY } from '../query-world.ts';
+import { createIndexes, explain, ROOMY, valuesOf } from './indexed-world.ts';
 
 const prefix = 'order:';
 const VALUES = valuesOf(60, (n) => ({ kind: n % 6, down: n === 7 ? [1] : -n }));

@@ -1,8 +1,8 @@
-import type { ExplanationJson, IndexDefinitionJson } from '../../../../src/base/query-json.js';
-import type { AggregateJson, QueryJson } from '../../../../sim/checkers/queries/request-json.js';
-import { parseAggregate, parseQuery } from '../../../../src/encoding/json/query/parse-request.js';
-import type { QueryOptions } from '../../../../src/database/queries/query-options.js';
-import type { QueryWorld } from '../query-world.js';
+import type { ExplanationJson, IndexDefinitionJson } from '../../../../src/base/query-json.ts';
+import type { AggregateJson, QueryJson } from '../../../../sim/checkers/queries/request-json.ts';
+import { parseAggregate, parseQuery } from '../../../../src/encoding/json/query/parse-request.ts';
+import type { QueryOptions } from '../../../../src/database/queries/query-options.ts';
+import type { QueryWorld } from '../query-world.ts';
 
 /** Sizes that let a test write some thousand rows without a pause. */
 export const ROOMY = {

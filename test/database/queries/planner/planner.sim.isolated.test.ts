@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
-import type { Filter } from '../../../../src/base/query-json.js';
-import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
-import { aggregate, keysOf, query, QueryWorld } from '../query-world.js';
-import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';
+import type { Filter } from '../../../../src/base/query-json.ts';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.ts';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
+import { aggregate, keysOf, query, QueryWorld } from '../query-world.ts';
+import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
 const prefix = 'order:';
 const COUNT = 2400;

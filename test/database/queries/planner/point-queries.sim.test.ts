@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { put, remove } from '../../../../sim/writing.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { IndexPlanner } from '../../../../src/database/queries/planner/index-planner.js';
-import { ABSENT } from '../../../../src/storage/engine/engine.js';
-import { keysOf, query, QueryWorld } from '../query-world.js';
-import { createIndexes, ROOMY, valuesOf } from './indexed-world.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { put, remove } from '../../../../sim/writing.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { IndexPlanner } from '../../../../src/database/queries/planner/index-planner.ts';
+import { ABSENT } from '../../../../src/storage/engine/engine.ts';
+import { keysOf, query, QueryWorld } from '../query-world.ts';
+import { createIndexes, ROOMY, valuesOf } from './indexed-world.ts';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 /** The long strings share an order key. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { BLOCKED, type Engine } from '../../../../src/storage/engine/engine.js';
-import type { Lookup } from '../../../../src/storage/engine/lookup.js';
-import { keysOf, query, QueryWorld } from '../query-world.js';
-import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.js';
+import { BLOCKED, type Engine } from '../../../../src/storage/engine/engine.ts';
+import type { Lookup } from '../../../../src/storage/engine/lookup.ts';
+import { keysOf, query, QueryWorld } from '../query-world.ts';
+import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
 /** Treats the chosen values as if their blocks were not in memory. Returns the batches, and the most reads in flight. */
 function pretendOnDisk(t: TestContext, engine: Engine, isOnDisk: (lookup: Lookup) => boolean) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
-import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
-import { query, QueryWorld } from '../query-world.js';
-import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.ts';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.ts';
+import { query, QueryWorld } from '../query-world.ts';
+import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
 test('a value is matched only if its row does not decide the filter and the order', async (t) => {
   const world = await QueryWorld.start(1, ROOMY);

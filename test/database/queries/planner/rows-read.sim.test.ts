@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
-import type { Filter, PlanJson } from '../../../../src/base/query-json.js';
-import { query, QueryWorld } from '../query-world.js';
-import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.ts';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
+import type { Filter, PlanJson } from '../../../../src/base/query-json.ts';
+import { query, QueryWorld } from '../query-world.ts';
+import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 1);

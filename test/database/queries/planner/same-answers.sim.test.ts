@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { IndexDefinitionJson } from '../../../../src/base/query-json.js';
-import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.js';
-import { ALL_VALUES } from '../../../encoding/json/filter/random-json.js';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
-import { keysOf, query, QueryWorld, type Page } from '../query-world.js';
-import { createIndexes, fill, ROOMY } from './indexed-world.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { IndexDefinitionJson } from '../../../../src/base/query-json.ts';
+import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.ts';
+import { ALL_VALUES } from '../../../encoding/json/filter/random-json.ts';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
+import { keysOf, query, QueryWorld, type Page } from '../query-world.ts';
+import { createIndexes, fill, ROOMY } from './indexed-world.ts';
 
 const FIELDS = ['a', 'b', 'c.d', 't', '$.t[1]'];
 const LONG = 'k'.repeat(1030);

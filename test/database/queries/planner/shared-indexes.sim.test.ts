@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { prefixRange } from '../../../../src/base/key-ranges.js';
-import { ScanCandidates } from '../../../../src/database/queries/scan-candidates.js';
-import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import type { Filter } from '../../../../src/base/query-json.js';
-import { COSTLY_PATTERN, irregularText } from '../../../encoding/json/costly-pattern.js';
-import { aggregate, keysOf, query, QueryWorld, type Page } from '../query-world.js';
-import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { prefixRange } from '../../../../src/base/key-ranges.ts';
+import { ScanCandidates } from '../../../../src/database/queries/scan-candidates.ts';
+import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import type { Filter } from '../../../../src/base/query-json.ts';
+import { COSTLY_PATTERN, irregularText } from '../../../encoding/json/costly-pattern.ts';
+import { aggregate, keysOf, query, QueryWorld, type Page } from '../query-world.ts';
+import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const OTHERS = 3000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Filter } from '../../../../src/base/query-json.js';
-import { MAX_UNION_BRANCHES } from '../../../../src/database/queries/planner/unions.js';
-import { aggregate, query, QueryWorld } from '../query-world.js';
-import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.js';
+import type { Filter } from '../../../../src/base/query-json.ts';
+import { MAX_UNION_BRANCHES } from '../../../../src/database/queries/planner/unions.ts';
+import { aggregate, query, QueryWorld } from '../query-world.ts';
+import { createIndexes, explain, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
 const prefix = 'order:';
 

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ByteWriter } from '../../../../src/encoding/codec/items/byte-writer.js';
-import { writeItemLines } from '../../../../src/encoding/codec/items/item-line.js';
-import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
-import type { Executor } from '../../../../src/ports/executor.js';
-import { scanReplicas, type PooledScanOptions } from '../../../../src/database/reads/pool/pooled-scan.js';
-import { reduceScan, type ScanJobs } from '../../../../src/database/reads/pool/scan-job.js';
-import { ScanPool } from '../../../../src/database/reads/pool/scan-pool.js';
-import type { ItemSource } from '../../../../src/database/reads/scan.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ByteWriter } from '../../../../src/encoding/codec/items/byte-writer.ts';
+import { writeItemLines } from '../../../../src/encoding/codec/items/item-line.ts';
+import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
+import type { Executor } from '../../../../src/ports/executor.ts';
+import { scanReplicas, type PooledScanOptions } from '../../../../src/database/reads/pool/pooled-scan.ts';
+import { reduceScan, type ScanJobs } from '../../../../src/database/reads/pool/scan-job.ts';
+import { ScanPool } from '../../../../src/database/reads/pool/scan-pool.ts';
+import type { ItemSource } from '../../../../src/database/reads/scan.ts';
 import {
   bytesOf,
   HastyClock,
@@ -20,8 +20,8 @@ import {
   StandingClock,
   write,
   type Harness,
-} from '../../../storage/engine/engine-harness.js';
-import { leadingGroup } from '../../../replication/groups/leading-group.js';
+} from '../../../storage/engine/engine-harness.ts';
+import { leadingGroup } from '../../../replication/groups/leading-group.ts';
 
 const KEYS = 400;
 const LIMITS = { ownKeys: 5, outputBytes: 1500, summaryBytes: 300, maxMorselBytes: 8000 };

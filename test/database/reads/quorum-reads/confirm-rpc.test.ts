@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CONFIRM } from '../../../../src/database/reads/quorum-reads/confirm-rpc.js';
+import { CONFIRM } from '../../../../src/database/reads/quorum-reads/confirm-rpc.ts';
 
 const { request, response } = CONFIRM;
 

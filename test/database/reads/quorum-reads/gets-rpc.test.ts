@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DECLINED, GETS } from '../../../../src/database/reads/quorum-reads/gets-rpc.js';
-import type { Codec } from '../../../../src/replication/peers/rpc.js';
+import { DECLINED, GETS } from '../../../../src/database/reads/quorum-reads/gets-rpc.ts';
+import type { Codec } from '../../../../src/replication/peers/rpc.ts';
 
 function checkCodec<T>(codec: Codec<T>, value: T): void {
   const bytes = codec.encode(value);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LATE_MS, PeerRanks } from '../../../../src/database/reads/quorum-reads/peer-ranks.js';
-import { BUSY_READS, RoundSchedule } from '../../../../src/database/reads/quorum-reads/round-schedule.js';
-import { cover } from '../../../../src/database/reads/set-cover.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import { NOTHING, type PeerCall } from '../../../../src/replication/peers/rpc.js';
+import { LATE_MS, PeerRanks } from '../../../../src/database/reads/quorum-reads/peer-ranks.ts';
+import { BUSY_READS, RoundSchedule } from '../../../../src/database/reads/quorum-reads/round-schedule.ts';
+import { cover } from '../../../../src/database/reads/set-cover.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import { NOTHING, type PeerCall } from '../../../../src/replication/peers/rpc.ts';
 
 /** The node "far" is in another zone, and the node "slow" is not healthy. */
 function newPeerRanks(clock = { monotonicMs: (): number => 0 }): PeerRanks {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError, type ErrorCode } from '../../../../src/base/errors.js';
-import { ReplicaReads, type ReplicaReadsOptions } from '../../../../src/database/reads/replica-reads/replica-reads.js';
+import { CairnError, type ErrorCode } from '../../../../src/base/errors.ts';
+import { ReplicaReads, type ReplicaReadsOptions } from '../../../../src/database/reads/replica-reads/replica-reads.ts';
 
 /** Chooses a node for a read that has failed on all three replicas, with these errors. */
 function chooseAfter(...codes: readonly ErrorCode[]): Promise<unknown> {

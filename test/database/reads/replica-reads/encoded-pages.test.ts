@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CairnError } from '../../../../src/base/errors.js';
-import { itemsOf, lastKeyOf, pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
-import { decodePartResponse, encodePartResponse } from '../../../../src/encoding/codec/part-protocol.js';
-import { decodePeerMessage, MAX_PEER_REVISION, peerWire } from '../../../../src/encoding/codec/peer-protocol.js';
-import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { itemsOf, lastKeyOf, pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.ts';
+import { decodePartResponse, encodePartResponse } from '../../../../src/encoding/codec/part-protocol.ts';
+import { decodePeerMessage, MAX_PEER_REVISION, peerWire } from '../../../../src/encoding/codec/peer-protocol.ts';
+import type { StoredItem } from '../../../../src/encoding/codec/versions.ts';
 
 const ITEMS = fc.array(
   fc.record({

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { MergedSource } from '../../../../src/database/reads/replica-reads/merged-source.js';
-import { collectItems, giveItem } from '../../../../src/database/reads/scan-items.js';
-import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
-import type { ItemSource, TakeItem } from '../../../../src/database/reads/scan.js';
+import { MergedSource } from '../../../../src/database/reads/replica-reads/merged-source.ts';
+import { collectItems, giveItem } from '../../../../src/database/reads/scan-items.ts';
+import type { StoredItem } from '../../../../src/encoding/codec/versions.ts';
+import type { ItemSource, TakeItem } from '../../../../src/database/reads/scan.ts';
 
 function item(key: string): StoredItem {
   return { key: Buffer.from(key), value: new Uint8Array(3), revision: 1, expiresAtMs: 0, contentType: '' };

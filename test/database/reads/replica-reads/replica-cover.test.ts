@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AVOID_MS, ReplicaCover, REUSE_MS } from '../../../../src/database/reads/replica-reads/replica-cover.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import { placePartitions } from '../../../../src/replication/cluster/members/ring.js';
+import { AVOID_MS, ReplicaCover, REUSE_MS } from '../../../../src/database/reads/replica-reads/replica-cover.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import { placePartitions } from '../../../../src/replication/cluster/members/ring.ts';
 
 /** Node c follows both partitions. */
 const HOLDERS = [

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import { itemsOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
-import type { PartResponse, PartPage, PartRequest } from '../../../../src/encoding/codec/part-protocol.js';
-import { ReplicaReadServer } from '../../../../src/database/reads/replica-reads/replica-read-server.js';
-import { SimNode } from '../../../server/node/sim-node.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.js';
-import { QueuePool } from '../../../../src/ports/queue-pool.js';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { itemsOf } from '../../../../src/database/reads/replica-reads/encoded-pages.ts';
+import type { PartResponse, PartPage, PartRequest } from '../../../../src/encoding/codec/part-protocol.ts';
+import { ReplicaReadServer } from '../../../../src/database/reads/replica-reads/replica-read-server.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.ts';
+import { QueuePool } from '../../../../src/ports/queue-pool.ts';
 
 const ALL: PartPage = {
   range: { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false },

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { ReplicaScan } from '../../../../src/database/reads/replica-reads/replica-scan.js';
-import { ReplicaSource } from '../../../../src/database/reads/replica-reads/replica-source.js';
-import type { PartRange } from '../../../../src/encoding/codec/part-protocol.js';
-import type { WantedKey } from '../../../../src/database/reads/replica-reads/replica-reads.js';
-import { collectItems, countItems } from '../../../../src/database/reads/scan-items.js';
-import { ALL_KEYS, holdersOf, keyOf, PARTITIONS, ReplicaWorld } from './replica-world.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { ReplicaScan } from '../../../../src/database/reads/replica-reads/replica-scan.ts';
+import { ReplicaSource } from '../../../../src/database/reads/replica-reads/replica-source.ts';
+import type { PartRange } from '../../../../src/encoding/codec/part-protocol.ts';
+import type { WantedKey } from '../../../../src/database/reads/replica-reads/replica-reads.ts';
+import { collectItems, countItems } from '../../../../src/database/reads/scan-items.ts';
+import { ALL_KEYS, holdersOf, keyOf, PARTITIONS, ReplicaWorld } from './replica-world.ts';
 
 afterEach(() => plantMutations([]));
 

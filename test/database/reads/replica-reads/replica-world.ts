@@ -1,15 +1,15 @@
-import { compareBytes } from '../../../../src/base/bytes.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { Prng } from '../../../../sim/prng.js';
-import type { PartResponse, PartRequest } from '../../../../src/encoding/codec/part-protocol.js';
-import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
-import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.js';
-import { ReplicaReads, type ReplicaTimestamp } from '../../../../src/database/reads/replica-reads/replica-reads.js';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import type { PartResponse, PartRequest } from '../../../../src/encoding/codec/part-protocol.ts';
+import type { StoredItem } from '../../../../src/encoding/codec/versions.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.ts';
+import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.ts';
+import { ReplicaReads, type ReplicaTimestamp } from '../../../../src/database/reads/replica-reads/replica-reads.ts';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
 
 export const PARTITIONS = [0, 1, 2, 3, 4, 5];
 export const NOW = 1000;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { CommitFences } from '../../../../src/database/reads/timestamps/commit-fences.js';
-import { FENCE_ENDED, NO_FIELDS } from '../../../../src/database/reads/timestamps/timestamp-round.js';
-import type { TimestampResponse, TimestampRequest } from '../../../../src/encoding/codec/timestamp-protocol.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
+import { REVISIONS_PER_MS } from '../../../../src/base/times.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { CommitFences } from '../../../../src/database/reads/timestamps/commit-fences.ts';
+import { FENCE_ENDED, NO_FIELDS } from '../../../../src/database/reads/timestamps/timestamp-round.ts';
+import type { TimestampResponse, TimestampRequest } from '../../../../src/encoding/codec/timestamp-protocol.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
 
 const FENCE_DURATION_MS = 50;
 const TRUSTED = 1_000_000;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { FencedCommits } from '../../../../src/replication/groups/host/fenced-commits.js';
-import { CommitFences } from '../../../../src/database/reads/timestamps/commit-fences.js';
-import { NO_FIELDS } from '../../../../src/database/reads/timestamps/timestamp-round.js';
-import type { TimestampResponse, TimestampRequest } from '../../../../src/encoding/codec/timestamp-protocol.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { MemoryHost, newDisk } from '../../../replication/raft/memory-host.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { FencedCommits } from '../../../../src/replication/groups/host/fenced-commits.ts';
+import { CommitFences } from '../../../../src/database/reads/timestamps/commit-fences.ts';
+import { NO_FIELDS } from '../../../../src/database/reads/timestamps/timestamp-round.ts';
+import type { TimestampResponse, TimestampRequest } from '../../../../src/encoding/codec/timestamp-protocol.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { MemoryHost, newDisk } from '../../../replication/raft/memory-host.ts';
 
 afterEach(() => plantMutations([]));
 

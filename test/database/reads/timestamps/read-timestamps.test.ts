@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { History } from '../../../../src/storage/engine/tree/history.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { FENCE_ENDED } from '../../../../src/database/reads/timestamps/timestamp-round.js';
-import { ReadTimestamps } from '../../../../src/database/reads/timestamps/read-timestamps.js';
+import type { History } from '../../../../src/storage/engine/tree/history.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { FENCE_ENDED } from '../../../../src/database/reads/timestamps/timestamp-round.ts';
+import { ReadTimestamps } from '../../../../src/database/reads/timestamps/read-timestamps.ts';
 import {
   type TimestampResponse,
   type TimestampRequest,
   EMPTY_TIMESTAMP_RESPONSE,
-} from '../../../../src/encoding/codec/timestamp-protocol.js';
-import { Prng } from '../../../../sim/prng.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.js';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
+} from '../../../../src/encoding/codec/timestamp-protocol.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.ts';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
 
 const PARTITIONS = [0, 1, 2, 3];
 const REQUEST_TIMEOUT_MS = 10_000;

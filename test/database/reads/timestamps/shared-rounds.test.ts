@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SharedRounds } from '../../../../src/database/reads/timestamps/shared-rounds.js';
-import type { Clock } from '../../../../src/ports/clock.js';
+import { SharedRounds } from '../../../../src/database/reads/timestamps/shared-rounds.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
 
 interface Run {
   readonly partitions: readonly number[];

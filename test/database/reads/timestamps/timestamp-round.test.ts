@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { TimestampRound, type Confirmed } from '../../../../src/database/reads/timestamps/timestamp-round.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { TimestampRound, type Confirmed } from '../../../../src/database/reads/timestamps/timestamp-round.ts';
 import {
   type TimestampResponse,
   type TimestampRequest,
   EMPTY_TIMESTAMP_RESPONSE,
-} from '../../../../src/encoding/codec/timestamp-protocol.js';
+} from '../../../../src/encoding/codec/timestamp-protocol.ts';
 
 const FROM = 1000;
 const LEADERS = new Map([

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { batch, keyed, named, put, putOperation, type WriteTarget, type Written } from '../../../../sim/writing.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { Batch, BatchOperation } from '../../../../src/database/commands/command.js';
-import { hashKey, systemKey } from '../../../../src/database/commands/key.js';
-import { tooLarge } from '../../../../src/database/commands/write-limits.js';
-import { ValueChecker } from '../../../../src/database/schemas/value-checker.js';
-import { Idempotency } from '../../../../src/database/writes/idempotency/idempotency.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import type { RowWriter } from '../../../../src/replication/groups/rows.js';
-import type { Node } from '../../../../src/server/node/node.js';
-import { CLUSTER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { batch, keyed, named, put, putOperation, type WriteTarget, type Written } from '../../../../sim/writing.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { Batch, BatchOperation } from '../../../../src/database/commands/command.ts';
+import { hashKey, systemKey } from '../../../../src/database/commands/key.ts';
+import { tooLarge } from '../../../../src/database/commands/write-limits.ts';
+import { ValueChecker } from '../../../../src/database/schemas/value-checker.ts';
+import { Idempotency } from '../../../../src/database/writes/idempotency/idempotency.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import type { RowWriter } from '../../../../src/replication/groups/rows.ts';
+import type { Node } from '../../../../src/server/node/node.ts';
+import { CLUSTER_DATA } from '../../../../src/storage/lsm/row-key.ts';
 
 const VALUE = JSON.stringify('x'.repeat(60));
 /** About ten values fit. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import type { BatchOperation } from '../../../../src/database/commands/command.js';
-import { PARTITIONS, TIMEOUT_MS, RoutingWorld, putOperation, type Fate, type Outcome } from './routing-world.js';
+import { Prng } from '../../../../sim/prng.ts';
+import type { BatchOperation } from '../../../../src/database/commands/command.ts';
+import { PARTITIONS, TIMEOUT_MS, RoutingWorld, putOperation, type Fate, type Outcome } from './routing-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
 const CALLS = 150;

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.js';
-import { PeerRequests, type PeerCall } from '../../../../src/replication/peers/rpc.js';
-import { CALL } from '../../../../src/database/service/routing/routed-call.js';
-import { answerOf } from '../../../replication/peers/response-of.js';
-import type { PartitionMap } from '../../../../src/replication/cluster/partition-map.js';
-import { RoutedService } from '../../../../src/database/service/routing/routed-service.js';
-import { hashKey, type Key } from '../../../../src/database/commands/key.js';
-import { batch, deletionOf, put as writePut, putOperation, type PutOptions } from '../../../../sim/writing.js';
-import { SimNode } from '../../../server/node/sim-node.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../../src/ports/memory-budget.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.ts';
+import { PeerRequests, type PeerCall } from '../../../../src/replication/peers/rpc.ts';
+import { CALL } from '../../../../src/database/service/routing/routed-call.ts';
+import { answerOf } from '../../../replication/peers/response-of.ts';
+import type { PartitionMap } from '../../../../src/replication/cluster/partition-map.ts';
+import { RoutedService } from '../../../../src/database/service/routing/routed-service.ts';
+import { hashKey, type Key } from '../../../../src/database/commands/key.ts';
+import { batch, deletionOf, put as writePut, putOperation, type PutOptions } from '../../../../sim/writing.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../../src/ports/memory-budget.ts';
 
 const PARTITIONS = 8;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { encodeResponseFrame } from '../../../../src/encoding/codec/client-protocol.js';
-import type { StoredVersion } from '../../../../src/encoding/codec/versions.js';
-import type { Caller, ReadOptions } from '../../../../src/database/reads/scan.js';
-import { NEVER, type BatchOperation } from '../../../../src/database/commands/command.js';
-import { deletionOf } from '../../../../sim/writing.js';
-import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { encodeResponseFrame } from '../../../../src/encoding/codec/client-protocol.ts';
+import type { StoredVersion } from '../../../../src/encoding/codec/versions.ts';
+import type { Caller, ReadOptions } from '../../../../src/database/reads/scan.ts';
+import { NEVER, type BatchOperation } from '../../../../src/database/commands/command.ts';
+import { deletionOf } from '../../../../sim/writing.ts';
+import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.ts';
 
 const THREE = ['n1', 'n2', 'n3'];
 

@@ -1,29 +1,29 @@
-import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.js';
-import { PeerRequests, type Rpc } from '../../../../src/replication/peers/rpc.js';
-import { CALL } from '../../../../src/database/service/routing/routed-call.js';
-import { answerOf } from '../../../replication/peers/response-of.js';
-import type { PartitionLeader, PartitionMap } from '../../../../src/replication/cluster/partition-map.js';
-import { RoutedService, type RoutedServiceOptions } from '../../../../src/database/service/routing/routed-service.js';
-import type { StoredVersion } from '../../../../src/encoding/codec/versions.js';
-import type { LocalService } from '../../../../src/database/service/service.js';
-import type { ReadOptions } from '../../../../src/database/reads/scan.js';
+import { featuresOf, HIGHEST_VERSION } from '../../../../src/base/versions.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.ts';
+import { PeerRequests, type Rpc } from '../../../../src/replication/peers/rpc.ts';
+import { CALL } from '../../../../src/database/service/routing/routed-call.ts';
+import { answerOf } from '../../../replication/peers/response-of.ts';
+import type { PartitionLeader, PartitionMap } from '../../../../src/replication/cluster/partition-map.ts';
+import { RoutedService, type RoutedServiceOptions } from '../../../../src/database/service/routing/routed-service.ts';
+import type { StoredVersion } from '../../../../src/encoding/codec/versions.ts';
+import type { LocalService } from '../../../../src/database/service/service.ts';
+import type { ReadOptions } from '../../../../src/database/reads/scan.ts';
 import type {
   BatchOperation,
   Command,
   Done,
   Outcome as StoreOutcome,
   Put,
-} from '../../../../src/database/commands/command.js';
-import type { Condition } from '../../../../src/database/commands/condition.js';
-import { batchAnswer } from '../../../../src/database/commands/batch.js';
-import { hashKey, type Key } from '../../../../src/database/commands/key.js';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
-import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../../src/ports/memory-budget.js';
+} from '../../../../src/database/commands/command.ts';
+import type { Condition } from '../../../../src/database/commands/condition.ts';
+import { batchAnswer } from '../../../../src/database/commands/batch.ts';
+import { hashKey, type Key } from '../../../../src/database/commands/key.ts';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
+import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../../src/ports/memory-budget.ts';
 import {
   batch,
   put,
@@ -31,8 +31,8 @@ import {
   remove,
   type PutOptions,
   type Written,
-} from '../../../../sim/writing.js';
-import { MemoryStore } from '../memory-service.js';
+} from '../../../../sim/writing.ts';
+import { MemoryStore } from '../memory-service.ts';
 
 export const PARTITIONS = 8;
 export const TIMEOUT_MS = 1000;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchOperation } from '../../../../src/database/commands/command.js';
-import { plainPut } from '../../../../src/database/commands/put.js';
-import { SharedEntries } from '../../../../src/database/service/routing/shared-entries.js';
+import type { BatchOperation } from '../../../../src/database/commands/command.ts';
+import { plainPut } from '../../../../src/database/commands/put.ts';
+import { SharedEntries } from '../../../../src/database/service/routing/shared-entries.ts';
 
 /** Each turn gets a batch of the given size. Returns the turn and the size of each entry. */
 function entriesOf(sizes: readonly number[], hashOf = (key: number): number => key): [number, number][] {

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import { RETRIES } from '../../../../src/storage/lsm/row-key.js';
-import type { Answer, Command, KeyedCall, Outcome } from '../../../../src/database/commands/command.js';
-import { systemKey } from '../../../../src/database/commands/key.js';
-import { reservationPartitionOf } from '../../../../src/database/writes/idempotency/row-placement.js';
-import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
-import { Step, type Evaluation } from '../../../../src/database/writes/step.js';
-import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
-import { deletionOf, putOf, write, type PutOptions } from '../../../../sim/writing.js';
+import { REVISIONS_PER_MS } from '../../../../src/base/times.ts';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { watchFailpoints } from '../../../../src/base/failpoints.ts';
+import { RETRIES } from '../../../../src/storage/lsm/row-key.ts';
+import type { Answer, Command, KeyedCall, Outcome } from '../../../../src/database/commands/command.ts';
+import { systemKey } from '../../../../src/database/commands/key.ts';
+import { reservationPartitionOf } from '../../../../src/database/writes/idempotency/row-placement.ts';
+import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { Step, type Evaluation } from '../../../../src/database/writes/step.ts';
+import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.ts';
+import { deletionOf, putOf, write, type PutOptions } from '../../../../sim/writing.ts';
 
 const DAY_MS = 24 * 3_600_000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashKey, systemKey } from '../../../../src/database/commands/key.js';
-import { firstWriteKeyOf, firstWritePartitionOf } from '../../../../src/database/writes/idempotency/row-placement.js';
+import { hashKey, systemKey } from '../../../../src/database/commands/key.ts';
+import { firstWriteKeyOf, firstWritePartitionOf } from '../../../../src/database/writes/idempotency/row-placement.ts';
 
 // These keys are on disk. Another MAX_PARTITIONS would change the meaning of their second byte.
 test('the stored key of a first-write row is fixed, and names the partition of the user key', () => {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import v8 from 'node:v8';
 import vm from 'node:vm';
-import { putOf } from '../../../../sim/writing.js';
-import type { SessionCall } from '../../../../src/database/commands/command.js';
-import { MAX_SESSION_CACHE_BYTES, Sessions } from '../../../../src/database/writes/idempotency/sessions.js';
-import type { Evaluation } from '../../../../src/database/writes/step.js';
+import { putOf } from '../../../../sim/writing.ts';
+import type { SessionCall } from '../../../../src/database/commands/command.ts';
+import { MAX_SESSION_CACHE_BYTES, Sessions } from '../../../../src/database/writes/idempotency/sessions.ts';
+import type { Evaluation } from '../../../../src/database/writes/step.ts';
 
 v8.setFlagsFromString('--expose-gc');
 const collect = vm.runInNewContext('gc') as () => void;

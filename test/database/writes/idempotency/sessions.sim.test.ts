@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { WriteName } from '../../../../src/encoding/codec/client-hot-codec.js';
-import { answerFields } from '../../../../src/database/commands/command-codec.js';
-import type { Answer, Command, Outcome } from '../../../../src/database/commands/command.js';
-import { Effort, MAX_COMPARED_BYTES } from '../../../../src/database/commands/effort.js';
-import { holdsUnlike } from '../../../base/holds-unlike.js';
-import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
-import { deletionOf, named, putOf, write, type PutOptions } from '../../../../sim/writing.js';
-import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
-import { slotKeyOf } from '../../../../src/database/writes/idempotency/sessions.js';
-import { Step, type Evaluation } from '../../../../src/database/writes/step.js';
-import { RETRIES } from '../../../../src/storage/lsm/row-key.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { WriteName } from '../../../../src/encoding/codec/client-hot-codec.ts';
+import { answerFields } from '../../../../src/database/commands/command-codec.ts';
+import type { Answer, Command, Outcome } from '../../../../src/database/commands/command.ts';
+import { Effort, MAX_COMPARED_BYTES } from '../../../../src/database/commands/effort.ts';
+import { holdsUnlike } from '../../../base/holds-unlike.ts';
+import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.ts';
+import { deletionOf, named, putOf, write, type PutOptions } from '../../../../sim/writing.ts';
+import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { slotKeyOf } from '../../../../src/database/writes/idempotency/sessions.ts';
+import { Step, type Evaluation } from '../../../../src/database/writes/step.ts';
+import { RETRIES } from '../../../../src/storage/lsm/row-key.ts';
 
 const CLIENT = new Uint8Array(16).fill(0xc3);
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compareSpecOf, holds } from '../../../../src/database/commands/compare.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
-import { Update } from '../../../../src/encoding/json/update/update.js';
+import { compareSpecOf, holds } from '../../../../src/database/commands/compare.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { Update } from '../../../../src/encoding/json/update/update.ts';
 
 function comparisonOf(operator: '<' | '=', bound: unknown) {
   const [key, value] = [hashKey(Buffer.from('k'), 1), Buffer.from(JSON.stringify(bound))];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
-import { operandKey } from '../../../../src/encoding/json/filter/order-key.js';
-import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
-import { COSTLY_PATTERN, irregularText } from '../costly-pattern.js';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.ts';
+import { operandKey } from '../../../../src/encoding/json/filter/order-key.ts';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { COSTLY_PATTERN, irregularText } from '../costly-pattern.ts';
 
 function matches(filter: string, value: string): boolean {
   const bytes = Buffer.from(value);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { conjuncts, MATCH_ALL } from '../../../../src/encoding/json/filter/filter.js';
-import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
-import { parsePath } from '../../../../src/encoding/json/filter/path.js';
-import { invalidQueryAt } from '../invalid-query.js';
+import { conjuncts, MATCH_ALL } from '../../../../src/encoding/json/filter/filter.ts';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { parsePath } from '../../../../src/encoding/json/filter/path.ts';
+import { invalidQueryAt } from '../invalid-query.ts';
 
 const list = (count: number, item: (i: number) => string): string =>
   Array.from({ length: count }, (_, i) => item(i)).join();

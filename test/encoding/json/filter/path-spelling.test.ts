@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Index } from '../../../../src/database/commands/index-rows.js';
-import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
-import { parsePath, parseStoredPath } from '../../../../src/encoding/json/filter/path.js';
+import { Index } from '../../../../src/database/commands/index-rows.ts';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { parsePath, parseStoredPath } from '../../../../src/encoding/json/filter/path.ts';
 
 const REFUSED = ['total desc', 'a,b', '{total: -1}', '["total"]', 'a[0].b', "a['b']", 'a.-', '$.a[0].b,c'];
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parsePath } from '../../../../src/encoding/json/filter/path.js';
+import { parsePath } from '../../../../src/encoding/json/filter/path.ts';
 
 test('only a JSONPath has steps that are nothing but a position', () => {
   const paths = ['$.a[0]', 'a.0', '/a[0]', '/a/~0[0]', '$[1][20]["b.\\"]"].c'].map((text) => parsePath(text, ''));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.ts';
 import {
   invert,
   isCut,
@@ -13,20 +13,20 @@ import {
   STRING_KEYS,
   writeOrderKey,
   writeSortKey,
-} from '../../../../src/encoding/json/filter/order-key.js';
-import { parseFilter } from '../../../../src/encoding/json/filter/parse-filter.js';
-import { PathReader } from '../../../../src/encoding/json/filter/path-reader.js';
-import { parsePath } from '../../../../src/encoding/json/filter/path.js';
-import { compareValues, kindAt, textAt } from '../../../../src/encoding/json/filter/values.js';
-import { JsonText } from '../../../../src/encoding/json/json-text.js';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
+} from '../../../../src/encoding/json/filter/order-key.ts';
+import { parseFilter } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { PathReader } from '../../../../src/encoding/json/filter/path-reader.ts';
+import { parsePath } from '../../../../src/encoding/json/filter/path.ts';
+import { compareValues, kindAt, textAt } from '../../../../src/encoding/json/filter/values.ts';
+import { JsonText } from '../../../../src/encoding/json/json-text.ts';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
 import {
   modelCompare,
   modelMatches,
   modelSortValue,
   modelValues,
-} from '../../../../sim/checkers/queries/filter-model.js';
-import { ALL_VALUES, PATHS, RandomJson } from './random-json.js';
+} from '../../../../sim/checkers/queries/filter-model.ts';
+import { ALL_VALUES, PATHS, RandomJson } from './random-json.ts';
 
 const RUNS = Number(process.env['CAIRN_TEST_RUNS'] ?? 900);
 

@@ -1,6 +1,6 @@
 // Random values and filters, as text, from so few names and values that filters often match.
 
-import type { SimRandom } from '../../../../sim/ports/sim-random.js';
+import type { SimRandom } from '../../../../sim/ports/sim-random.ts';
 
 const NAMES = ['"a"', '"a"', '"b"', '"b"', '"\\u0061"', '"ab"', '"0"', '""', '"é"', '"\\u00E9"', '"\\ud800"', '"a.b"'];
 const NAMED_PATHS = [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { skipMembers, skipValue } from '../../../../src/encoding/json/filter/skip.js';
-import { JsonText } from '../../../../src/encoding/json/json-text.js';
+import { skipMembers, skipValue } from '../../../../src/encoding/json/filter/skip.ts';
+import { JsonText } from '../../../../src/encoding/json/json-text.ts';
 
 /** Other values follow in a block, and a search must not mistake their bytes for those of this value. */
 const NEIGHBOUR = '[["\\"]"]]';

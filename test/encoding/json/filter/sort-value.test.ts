@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { modelSortValue } from '../../../../sim/checkers/queries/filter-model.js';
-import { sortValueOf } from '../../../../src/encoding/json/filter/order-key.js';
-import { PathReader } from '../../../../src/encoding/json/filter/path-reader.js';
-import { parsePath } from '../../../../src/encoding/json/filter/path.js';
+import { modelSortValue } from '../../../../sim/checkers/queries/filter-model.ts';
+import { sortValueOf } from '../../../../src/encoding/json/filter/order-key.ts';
+import { PathReader } from '../../../../src/encoding/json/filter/path-reader.ts';
+import { parsePath } from '../../../../src/encoding/json/filter/path.ts';
 
 const CASES = [
   ['a.b', '{"a":[{"b":2},{"b":[3,1]}]}', '1', '3'],

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { ComputeJson, GroupByJson, GroupJson } from '../../../../src/base/query-json.js';
-import { hashOf } from '../../../../src/encoding/json/query/group-table.js';
-import { accumulated, type Grouping, groupsJson, merged } from './aggregating.js';
+import type { ComputeJson, GroupByJson, GroupJson } from '../../../../src/base/query-json.ts';
+import { hashOf } from '../../../../src/encoding/json/query/group-table.ts';
+import { accumulated, type Grouping, groupsJson, merged } from './aggregating.ts';
 
 function resultOf(compute: ComputeJson, values: readonly string[]): string {
   return /"x":(.*)\}\}\]$/.exec(groupsJson(accumulated({ compute: { x: compute } }, values)))![1]!;

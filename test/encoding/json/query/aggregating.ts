@@ -1,7 +1,7 @@
-import type { AggregateJson } from '../../../../sim/checkers/queries/request-json.js';
-import { PathReader } from '../../../../src/encoding/json/filter/path-reader.js';
-import { Accumulator } from '../../../../src/encoding/json/query/accumulator.js';
-import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.js';
+import type { AggregateJson } from '../../../../sim/checkers/queries/request-json.ts';
+import { PathReader } from '../../../../src/encoding/json/filter/path-reader.ts';
+import { Accumulator } from '../../../../src/encoding/json/query/accumulator.ts';
+import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.ts';
 
 export type Grouping = Omit<AggregateJson, 'prefix'>;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { GroupJson } from '../../../../src/base/query-json.js';
-import { MAX_GROUPS_WITH_LIMIT, type Accumulator } from '../../../../src/encoding/json/query/accumulator.js';
-import { accumulated, groupsJson, merged } from './aggregating.js';
+import type { GroupJson } from '../../../../src/base/query-json.ts';
+import { MAX_GROUPS_WITH_LIMIT, type Accumulator } from '../../../../src/encoding/json/query/accumulator.ts';
+import { accumulated, groupsJson, merged } from './aggregating.ts';
 
 function orderOf(accumulator: Accumulator): unknown[] {
   return (JSON.parse(groupsJson(accumulator)) as GroupJson[]).map(({ by }) => by[0]);

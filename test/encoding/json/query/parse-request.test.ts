@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { MATCH_ALL } from '../../../../src/encoding/json/filter/filter.js';
-import { Accumulator } from '../../../../src/encoding/json/query/accumulator.js';
-import { parseAggregate, parseQuery } from '../../../../src/encoding/json/query/parse-request.js';
-import { MAX_PREFIX_BYTES } from '../../../../src/encoding/json/query/request-object.js';
-import { MAX_USER_KEY_BYTES } from '../../../../src/storage/lsm/row-key.js';
-import { groupsJson } from './aggregating.js';
-import { invalidQueryAt } from '../invalid-query.js';
+import { MATCH_ALL } from '../../../../src/encoding/json/filter/filter.ts';
+import { Accumulator } from '../../../../src/encoding/json/query/accumulator.ts';
+import { parseAggregate, parseQuery } from '../../../../src/encoding/json/query/parse-request.ts';
+import { MAX_PREFIX_BYTES } from '../../../../src/encoding/json/query/request-object.ts';
+import { MAX_USER_KEY_BYTES } from '../../../../src/storage/lsm/row-key.ts';
+import { groupsJson } from './aggregating.ts';
+import { invalidQueryAt } from '../invalid-query.ts';
 
 const body = (members: string): Buffer => Buffer.from(`{"prefix":"a:",${members}}`);
 const DEFAULTS = { prefix: '', filter: MATCH_ALL, at: null, index: null, explain: false, timeoutMs: 10_000 };

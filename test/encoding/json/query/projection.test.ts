@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { PathReader } from '../../../../src/encoding/json/filter/path-reader.js';
-import { parsePath } from '../../../../src/encoding/json/filter/path.js';
-import { Projection } from '../../../../src/encoding/json/query/projection.js';
+import { PathReader } from '../../../../src/encoding/json/filter/path-reader.ts';
+import { parsePath } from '../../../../src/encoding/json/filter/path.ts';
+import { Projection } from '../../../../src/encoding/json/query/projection.ts';
 
 function project(value: string, ...paths: string[]): string {
   const projection = new Projection(paths.map((path) => parsePath(path, '')));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import type { ComputeJson, GroupByJson } from '../../../../src/base/query-json.js';
-import { accumulated, type Grouping, groupsJson, merged } from './aggregating.js';
-import { absolute, aligned, exact, modelGroups, ranked } from '../../../../sim/checkers/queries/query-model.js';
+import { Prng } from '../../../../sim/prng.ts';
+import type { ComputeJson, GroupByJson } from '../../../../src/base/query-json.ts';
+import { accumulated, type Grouping, groupsJson, merged } from './aggregating.ts';
+import { absolute, aligned, exact, modelGroups, ranked } from '../../../../sim/checkers/queries/query-model.ts';
 
 const PATHS = ['a', 'b', 'c.d', 'c', ''];
 const EDGES = `0 -0 0.0 0e7 1 1.0 10e-1 0.1 0.30 -0.3 1E+2 100 999999999999999 -999999999999999 9007199254740993

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { modelGroups } from '../../../../sim/checkers/queries/query-model.js';
-import { accumulated, groupsJson, type Grouping } from './aggregating.js';
+import { modelGroups } from '../../../../sim/checkers/queries/query-model.ts';
+import { accumulated, groupsJson, type Grouping } from './aggregating.ts';
 
 const TEA = { sku: 'tea', color: 'green', count: 1, tags: ['hot', 'leaf'], loc: [1, 2] };
 const CUP = { sku: 'cup', color: 'white', count: 10, tags: ['hot'], loc: [3, 4] };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { JsonText } from '../../../../src/encoding/json/json-text.js';
-import { compileSchema } from '../../../../src/encoding/json/schema/compile.js';
-import { OWN_SCHEMA_GROUPS } from './own-groups.js';
-import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups, type SchemaGroup } from './suite.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { JsonText } from '../../../../src/encoding/json/json-text.ts';
+import { compileSchema } from '../../../../src/encoding/json/schema/compile.ts';
+import { OWN_SCHEMA_GROUPS } from './own-groups.ts';
+import { isRemote, LACKS_SCHEMA_SUITE, schemaGroups, type SchemaGroup } from './suite.ts';
 
 for (const group of OWN_SCHEMA_GROUPS) test(`schema ${group.name}`, () => check(group));
 

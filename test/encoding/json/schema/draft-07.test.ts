@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { schemaJobs } from '../../../../src/encoding/json/schema/jobs.js';
-import { DIALECT } from '../../../../src/encoding/json/schema/meta-schema.js';
+import { schemaJobs } from '../../../../src/encoding/json/schema/jobs.ts';
+import { DIALECT } from '../../../../src/encoding/json/schema/meta-schema.ts';
 
 const $schema = 'http://json-schema.org/draft-07/schema#';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Matcher } from '../../../../src/encoding/json/filter/matcher.js';
-import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
-import { foreignSyntaxOfSchema } from '../../../../src/encoding/json/schema/foreign-syntax.js';
+import { Matcher } from '../../../../src/encoding/json/filter/matcher.ts';
+import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { foreignSyntaxOfSchema } from '../../../../src/encoding/json/schema/foreign-syntax.ts';
 
 const filterOf = ($regex: string): string => JSON.stringify({ tag: { $not: { $regex } } });
 const pathIn = (schema: object): string | undefined => foreignSyntaxOfSchema(JSON.stringify(schema))?.path;

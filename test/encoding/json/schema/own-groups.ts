@@ -1,5 +1,5 @@
 // Cairn's own cases for each keyword of JSON Schema 2020-12. They run without the public data.
-import type { SchemaGroup } from './suite.js';
+import type { SchemaGroup } from './suite.ts';
 
 type Row = readonly [schema: unknown, valid: readonly unknown[], invalid: readonly unknown[]];
 

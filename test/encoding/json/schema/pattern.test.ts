@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Pattern } from '../../../../src/encoding/json/schema/pattern.js';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
-import { irregularText } from '../costly-pattern.js';
+import { Pattern } from '../../../../src/encoding/json/schema/pattern.ts';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
+import { irregularText } from '../costly-pattern.ts';
 
 test('random patterns match what they match in JavaScript, before and after their DFA is built', () => {
   const random = new SimRandom(1);

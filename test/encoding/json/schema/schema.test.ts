@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { JsonText } from '../../../../src/encoding/json/json-text.js';
-import { compileSchema } from '../../../../src/encoding/json/schema/compile.js';
-import { COSTLY_PATTERN, irregularText } from '../costly-pattern.js';
+import { JsonText } from '../../../../src/encoding/json/json-text.ts';
+import { compileSchema } from '../../../../src/encoding/json/schema/compile.ts';
+import { COSTLY_PATTERN, irregularText } from '../costly-pattern.ts';
 
 const STEPS = 1_000_000;
 

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { findPointer } from '../find-pointer.js';
-import { lacksPublicData, PUBLIC_DATA } from '../public-data.js';
+import { findPointer } from '../find-pointer.ts';
+import { lacksPublicData, PUBLIC_DATA } from '../public-data.ts';
 
 const FOLDER = path.join(PUBLIC_DATA, 'json-schema-test-suite');
 export const LACKS_SCHEMA_SUITE = lacksPublicData('json-schema-test-suite');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JsonText } from '../../../../src/encoding/json/json-text.js';
-import { MAX_UPDATE_PATHS } from '../../../../src/encoding/json/update/parse-update.js';
-import { MAX_PADDING, Update } from '../../../../src/encoding/json/update/update.js';
+import { JsonText } from '../../../../src/encoding/json/json-text.ts';
+import { MAX_UPDATE_PATHS } from '../../../../src/encoding/json/update/parse-update.ts';
+import { MAX_PADDING, Update } from '../../../../src/encoding/json/update/update.ts';
 
 function updated(value: string | null, update: string, maxBytes = 1 << 20): string {
   const result = new Update(Buffer.from(update)).apply(value === null ? null : Buffer.from(value), maxBytes);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Definition, isBookkeeping } from '../../../../src/plugins/runtime/triggers/definition.js';
-import type { TriggerOptions } from '../../../../src/plugins/runtime/types.js';
+import { Definition, isBookkeeping } from '../../../../src/plugins/runtime/triggers/definition.ts';
+import type { TriggerOptions } from '../../../../src/plugins/runtime/types.ts';
 
 function define(options: unknown, name: unknown = 'view'): Definition {
   return new Definition('shop', name as string, options as TriggerOptions);

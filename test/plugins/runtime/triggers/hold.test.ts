@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NO_JOB_HOLD } from '../../../../src/replication/cluster/mirror-role.js';
-import { type TriggerContext, TIMINGS } from '../../../../src/plugins/runtime/triggers/context.js';
-import { HandlerCalls, TriggerHold } from '../../../../src/plugins/runtime/triggers/handler-calls.js';
-import { pluginWorld } from '../../host/scripted-processes.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
+import { NO_JOB_HOLD } from '../../../../src/replication/cluster/mirror-role.ts';
+import { type TriggerContext, TIMINGS } from '../../../../src/plugins/runtime/triggers/context.ts';
+import { HandlerCalls, TriggerHold } from '../../../../src/plugins/runtime/triggers/handler-calls.ts';
+import { pluginWorld } from '../../host/scripted-processes.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
 
 test('a node reports the hold to a new process first, and then with each ping', async () => {
   const { plugins, processes, scheduler } = pluginWorld(() => false);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PendingChanges } from '../../../../src/plugins/runtime/triggers/delivery.js';
+import { PendingChanges } from '../../../../src/plugins/runtime/triggers/delivery.ts';
 
 const MIB = 1 << 20;
 

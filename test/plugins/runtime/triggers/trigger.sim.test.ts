@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { TriggerJson } from '../../../../src/base/plugin-json.js';
-import type { Change } from '../../../../src/plugins/runtime/types.js';
-import { sleep } from '../../../../src/ports/backoff.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
+import type { TriggerJson } from '../../../../src/base/plugin-json.ts';
+import type { Change } from '../../../../src/plugins/runtime/types.ts';
+import { sleep } from '../../../../src/ports/backoff.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
 import {
   CHECKPOINT_KEY,
   keys,
   SHORT_TIMINGS,
   TriggerWorld,
   type WorldShape,
-} from '../../../sim/cluster/triggers/trigger-world.js';
+} from '../../../sim/cluster/triggers/trigger-world.ts';
 
 const NEVER = new Promise<void>(() => undefined);
 const LOCK_KEY = `lock:{${CHECKPOINT_KEY}}`;

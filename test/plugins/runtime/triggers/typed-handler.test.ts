@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ChangeWithValue, TriggerHandler } from '../../../../src/plugins/runtime/index.js';
+import type { ChangeWithValue, TriggerHandler } from '../../../../src/plugins/runtime/index.ts';
 
 test('a handler that declares ChangeWithValue compiles with a value for a put, and for no delete', () => {
   const handler: TriggerHandler = (changes: readonly ChangeWithValue<number>[]) =>

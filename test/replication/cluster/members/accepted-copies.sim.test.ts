@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { NodeState } from '../../../../src/replication/cluster/members/cluster-map.js';
-import type { Membership } from '../../../../src/replication/cluster/members/membership.js';
-import { at, NodeWorld } from '../../../server/node/node-world.js';
+import type { NodeState } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import type { Membership } from '../../../../src/replication/cluster/members/membership.ts';
+import { at, NodeWorld } from '../../../server/node/node-world.ts';
 
 class Cluster extends NodeWorld {
   static async of(t: TestContext, joiners: readonly string[]): Promise<Cluster> {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { initialReplicas } from '../../../../src/replication/cluster/members/bootstrap.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { SimNode } from '../../../server/node/sim-node.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { initialReplicas } from '../../../../src/replication/cluster/members/bootstrap.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
 
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const PARTITIONS = 16;

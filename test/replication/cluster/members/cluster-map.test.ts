@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CorruptionError } from '../../../../src/base/errors.js';
+import { CorruptionError } from '../../../../src/base/errors.ts';
 import {
   CLUSTER_MAP,
   firstMap,
@@ -11,7 +11,7 @@ import {
   withState,
   withVersion,
   withWeight,
-} from '../../../../src/replication/cluster/members/cluster-map.js';
+} from '../../../../src/replication/cluster/members/cluster-map.ts';
 
 const MAP = firstMap([
   { nodeId: 'n2', incarnation: 'two', host: 'b', port: 9091, clientPort: 0 },

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
-import { Prng } from '../../../../sim/prng.js';
-import { campaignAfterSplit } from '../../../../src/replication/cluster/members/first-elections.js';
-import type { GroupHost } from '../../../../src/replication/groups/group-host.js';
-import { NO_MEMBER } from '../../../../src/replication/raft/entry.js';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { campaignAfterSplit } from '../../../../src/replication/cluster/members/first-elections.ts';
+import type { GroupHost } from '../../../../src/replication/groups/group-host.ts';
+import { NO_MEMBER } from '../../../../src/replication/raft/entry.ts';
 
 test('a voter campaigns until it has voted in a new term, so it does not disturb a hand-over', async () => {
   const scheduler = new Scheduler(new Prng(1));

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { DATA_DIR } from '../../../../sim/cluster/sim-cluster.js';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { readCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.js';
-import { nodesOf, split, untilSplit } from '../../../database/splits/splitting.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { DATA_DIR } from '../../../../sim/cluster/sim-cluster.ts';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { readCheckedJson } from '../../../../src/encoding/codec/checked-json.ts';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.ts';
+import { nodesOf, split, untilSplit } from '../../../database/splits/splitting.ts';
 
 /** Founders without `--partitions`, which have not started yet. They are expected to agree on `groups` partitions. */
 function founders(nodes: number, groups: number, seed = 1): StagedCluster {

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { Prng } from '../../../../sim/prng.js';
-import { LeaderCache } from '../../../../src/replication/cluster/members/leader-cache.js';
-import { nodeReport } from '../../../../src/replication/cluster/members/node-report.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { LeaderCache } from '../../../../src/replication/cluster/members/leader-cache.ts';
+import { nodeReport } from '../../../../src/replication/cluster/members/node-report.ts';
 import {
   decodeNodeReport,
   encodeNodeReport,
   type LedPartition,
   type NodeReport,
-} from '../../../../src/encoding/codec/report-protocol.js';
-import { leadingGroup } from '../../groups/leading-group.js';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
+} from '../../../../src/encoding/codec/report-protocol.ts';
+import { leadingGroup } from '../../groups/leading-group.ts';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
 
 const NOTHING: NodeReport = { led: [], held: [] };
 

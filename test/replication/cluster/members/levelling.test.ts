@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { withWeight, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.js';
-import { balancedPartitionCount } from '../../../../src/replication/cluster/members/partition-count.js';
-import { counts, nodesIn, SEEDED, unzonedMap, zonedMap } from './zoned-maps.js';
+import { withWeight, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.ts';
+import { balancedPartitionCount } from '../../../../src/replication/cluster/members/partition-count.ts';
+import { counts, nodesIn, SEEDED, unzonedMap, zonedMap } from './zoned-maps.ts';
 
 /** The partition count for each number of equal nodes. */
 const COUNTS = new Map([4, 8, 16, 16, 8, 16, 16, 32, 32].map((count, i) => [4 + i, count]));

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
 import {
   MembershipController,
   type MembershipControllerOptions,
-} from '../../../../src/replication/cluster/members/membership-controller.js';
+} from '../../../../src/replication/cluster/members/membership-controller.ts';
 import {
   firstMap,
   nodeOf,
   withState,
   type ClusterMap,
   type NodeState,
-} from '../../../../src/replication/cluster/members/cluster-map.js';
+} from '../../../../src/replication/cluster/members/cluster-map.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'].map((nodeId) => ({
   nodeId,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MoveSlots } from '../../../../src/replication/cluster/members/move-slots.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import type { MemberProgress } from '../../../../src/replication/raft/raft.js';
+import { MoveSlots } from '../../../../src/replication/cluster/members/move-slots.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import type { MemberProgress } from '../../../../src/replication/raft/raft.ts';
 
 /** Observes two moves to n4 at each of these times. Returns the nodes that have room for another move afterwards. */
 function roomAfter(timesMs: readonly number[], progressAt: (nowMs: number) => Partial<MemberProgress>): string[] {

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { firstMap, withoutNode, withState } from '../../../../src/replication/cluster/members/cluster-map.js';
-import type { DesiredPlacement } from '../../../../src/replication/cluster/members/desired-placement.js';
-import { moveOf, movesOf, redundancyOf, type Placement } from '../../../../src/replication/cluster/members/moves.js';
-import { nextChange } from '../../../../src/replication/cluster/members/next-change.js';
+import { firstMap, withoutNode, withState } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import type { DesiredPlacement } from '../../../../src/replication/cluster/members/desired-placement.ts';
+import { moveOf, movesOf, redundancyOf, type Placement } from '../../../../src/replication/cluster/members/moves.ts';
+import { nextChange } from '../../../../src/replication/cluster/members/next-change.ts';
 import {
   changedConfiguration,
   initialConfiguration,
   leftConfiguration,
   type Configuration,
-} from '../../../../src/replication/raft/configuration.js';
+} from '../../../../src/replication/raft/configuration.ts';
 
 const MAP = firstMap(
   'abcdefg'

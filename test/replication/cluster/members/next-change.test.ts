@@ -4,22 +4,22 @@ import * as fc from 'fast-check';
 import {
   desiredPlacementsOf,
   type DesiredPlacement,
-} from '../../../../src/replication/cluster/members/desired-placement.js';
+} from '../../../../src/replication/cluster/members/desired-placement.ts';
 import {
   firstMap,
   withNode,
   withoutNode,
   withState,
   type ClusterMap,
-} from '../../../../src/replication/cluster/members/cluster-map.js';
-import { nextChange } from '../../../../src/replication/cluster/members/next-change.js';
+} from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { nextChange } from '../../../../src/replication/cluster/members/next-change.ts';
 import {
   changedConfiguration,
   initialConfiguration,
   leftConfiguration,
   type Configuration,
   type DataDirectory,
-} from '../../../../src/replication/raft/configuration.js';
+} from '../../../../src/replication/raft/configuration.ts';
 
 function goal(nodes: string, maxVoters = 3, candidates = nodes): DesiredPlacement {
   return { nodes: nodes.split(''), candidates: candidates.split(''), maxVoters, leader: null };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { acceptsPartitionsOption } from '../../../../src/replication/cluster/members/node-identity.js';
+import { acceptsPartitionsOption } from '../../../../src/replication/cluster/members/node-identity.ts';
 
 function acceptedBy(cluster: Parameters<typeof acceptsPartitionsOption>[0]): number[] {
   return [0, 1, 2, 4, 8, 16, 32, 64, 128].filter((count) => acceptsPartitionsOption(cluster, count));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withState, withWeight, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.js';
-import { balancedPartitionCount } from '../../../../src/replication/cluster/members/partition-count.js';
-import { placePartitions } from '../../../../src/replication/cluster/members/ring.js';
-import { counts, nodesIn, unzonedMap, zonedMap } from './zoned-maps.js';
+import { withState, withWeight, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.ts';
+import { balancedPartitionCount } from '../../../../src/replication/cluster/members/partition-count.ts';
+import { placePartitions } from '../../../../src/replication/cluster/members/ring.ts';
+import { counts, nodesIn, unzonedMap, zonedMap } from './zoned-maps.ts';
 
 /** A cluster that has not been founded yet, and a cluster that has grown from one partition. */
 const FOUNDING = { partitions: 1, replicationFactor: 3 };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { PeerBindings } from '../../../../src/replication/cluster/members/peer-bindings.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { PeerBindings } from '../../../../src/replication/cluster/members/peer-bindings.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
 
 function open(machine: SimMachine, others: readonly string[] = ['n2', 'n3']): PeerBindings {
   const { blocking } = machine.disk;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { childStates } from '../../../../src/replication/cluster/members/prepared-split.js';
+import { childStates } from '../../../../src/replication/cluster/members/prepared-split.ts';
 
 test("children end their logs in the seal's term, and continue from their parent's last term and the highest seal", () => {
   const parent = { memberId: 1, index: 9, term: 3, configIndex: 1, configuration: '' };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { firstMap, withState } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { Rebalancer, type RebalancerOptions } from '../../../../src/replication/cluster/members/rebalancer.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { firstMap, withState } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { Rebalancer, type RebalancerOptions } from '../../../../src/replication/cluster/members/rebalancer.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
 
 const PARTITIONS = 4;
 

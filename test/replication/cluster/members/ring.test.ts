@@ -6,7 +6,7 @@ import {
   placePartitions,
   type RingMember,
   type RingPlacement,
-} from '../../../../src/replication/cluster/members/ring.js';
+} from '../../../../src/replication/cluster/members/ring.ts';
 
 const RUNS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 60);
 const REPLICATION_FACTOR = 3;

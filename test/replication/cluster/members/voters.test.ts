@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { withLeaderZone } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.js';
-import { chooseVoters } from '../../../../src/replication/cluster/members/voters.js';
-import { bearsAnyLoss, nodesIn, SEEDED, zonedMap, zoneOf, zoneSizes } from './zoned-maps.js';
+import { withLeaderZone } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { desiredPlacementsOf } from '../../../../src/replication/cluster/members/desired-placement.ts';
+import { chooseVoters } from '../../../../src/replication/cluster/members/voters.ts';
+import { bearsAnyLoss, nodesIn, SEEDED, zonedMap, zoneOf, zoneSizes } from './zoned-maps.ts';
 
 function metaVoters(sizes: readonly number[], leaderZone?: string): string {
   const map = zonedMap(nodesIn(sizes));

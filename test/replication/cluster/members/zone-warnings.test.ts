@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER, type Logger } from '../../../../src/base/logger.js';
+import { SILENT_LOGGER, type Logger } from '../../../../src/base/logger.ts';
 import {
   withLeaderZone,
   withNode,
   withoutNode,
   type ClusterMap,
-} from '../../../../src/replication/cluster/members/cluster-map.js';
-import { zoneWarnings } from '../../../../src/replication/cluster/members/zone-warnings.js';
-import { descriptor, unzonedMap, zonedMap } from './zoned-maps.js';
+} from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { zoneWarnings } from '../../../../src/replication/cluster/members/zone-warnings.ts';
+import { descriptor, unzonedMap, zonedMap } from './zoned-maps.ts';
 
 const NODES = ['a1', 'b1', 'c1'];
 const MAP = zonedMap(NODES);

@@ -4,7 +4,7 @@ import {
   withNode,
   type ClusterMap,
   type NodeDescriptor,
-} from '../../../../src/replication/cluster/members/cluster-map.js';
+} from '../../../../src/replication/cluster/members/cluster-map.ts';
 
 /** The same cases in each run. */
 export const SEEDED = { seed: 37, numRuns: Number(process.env['CAIRN_TEST_SEEDS'] ?? 40) };

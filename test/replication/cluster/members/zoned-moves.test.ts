@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { withLeaderZone, withState, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
+import { withLeaderZone, withState, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.ts';
 import {
   desiredPlacementsOf,
   type DesiredPlacement,
   type DesiredPlacements,
-} from '../../../../src/replication/cluster/members/desired-placement.js';
-import { moveOf } from '../../../../src/replication/cluster/members/moves.js';
-import { nextChange } from '../../../../src/replication/cluster/members/next-change.js';
+} from '../../../../src/replication/cluster/members/desired-placement.ts';
+import { moveOf } from '../../../../src/replication/cluster/members/moves.ts';
+import { nextChange } from '../../../../src/replication/cluster/members/next-change.ts';
 import {
   changedConfiguration,
   initialConfiguration,
   leftConfiguration,
   type Configuration,
-} from '../../../../src/replication/raft/configuration.js';
-import { bearsAnyLoss, nodesIn, SEEDED, unzonedMap, zonedMap, zoneOf, zoneSizes } from './zoned-maps.js';
+} from '../../../../src/replication/raft/configuration.ts';
+import { bearsAnyLoss, nodesIn, SEEDED, unzonedMap, zonedMap, zoneOf, zoneSizes } from './zoned-maps.ts';
 
 /** Every configuration on the way, while the node `down` does not answer. Joint ones are left out. */
 function way(from: Configuration, goal: DesiredPlacement, map: ClusterMap, down = ''): Configuration[] {

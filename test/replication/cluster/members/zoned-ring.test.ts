@@ -6,8 +6,8 @@ import {
   placePartitions,
   type RingMember,
   type RingPlacement,
-} from '../../../../src/replication/cluster/members/ring.js';
-import { bearsAnyLoss, counts, nodesIn, SEEDED, zoneOf, zoneSizes } from './zoned-maps.js';
+} from '../../../../src/replication/cluster/members/ring.ts';
+import { bearsAnyLoss, counts, nodesIn, SEEDED, zoneOf, zoneSizes } from './zoned-maps.ts';
 
 const PARTITIONS = 64;
 

@@ -9,13 +9,13 @@ import {
   withState,
   withWeight,
   type ClusterMap,
-} from '../../../../src/replication/cluster/members/cluster-map.js';
+} from '../../../../src/replication/cluster/members/cluster-map.ts';
 import {
   desiredPlacementsOf,
   type DesiredPlacements,
-} from '../../../../src/replication/cluster/members/desired-placement.js';
-import { zonesApply } from '../../../../src/replication/cluster/members/zones.js';
-import { counts, descriptor, nodesIn, unzonedMap, zonedMap, zoneOf } from './zoned-maps.js';
+} from '../../../../src/replication/cluster/members/desired-placement.ts';
+import { zonesApply } from '../../../../src/replication/cluster/members/zones.ts';
+import { counts, descriptor, nodesIn, unzonedMap, zonedMap, zoneOf } from './zoned-maps.ts';
 
 const SIX = nodesIn([2, 2, 2]);
 

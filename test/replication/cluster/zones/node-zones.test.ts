@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { firstMap } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { nodeReport } from '../../../../src/replication/cluster/members/node-report.js';
-import { decodeNodeReport, encodeNodeReport } from '../../../../src/encoding/codec/report-protocol.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { nodeZones, type NodeZonesOptions } from '../../../../src/replication/cluster/zones/node-zones.js';
+import { firstMap } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { nodeReport } from '../../../../src/replication/cluster/members/node-report.ts';
+import { decodeNodeReport, encodeNodeReport } from '../../../../src/encoding/codec/report-protocol.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { nodeZones, type NodeZonesOptions } from '../../../../src/replication/cluster/zones/node-zones.ts';
 import {
   Configuration,
   changedConfiguration,
   initialConfiguration,
-} from '../../../../src/replication/raft/configuration.js';
+} from '../../../../src/replication/raft/configuration.ts';
 
 /** The first letter of a node is its zone. */
 const NODES = ['a1', 'a2', 'b1', 'c1'];

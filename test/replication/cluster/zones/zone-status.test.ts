@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { ZoneStatus } from '../../../../src/base/cluster-json.js';
-import type { VoterSets } from '../../../../src/replication/cluster/zones/zone-loss.js';
+import type { ZoneStatus } from '../../../../src/base/cluster-json.ts';
+import type { VoterSets } from '../../../../src/replication/cluster/zones/zone-loss.ts';
 import {
   withRoundTripsOf,
   zoneStatus,
   type ZoneInputs,
   type ZoneNode,
-} from '../../../../src/replication/cluster/zones/zone-status.js';
+} from '../../../../src/replication/cluster/zones/zone-status.ts';
 
 interface Given extends Partial<Pick<ZoneInputs, 'self'>> {
   /** The first letter of a node is its zone. */

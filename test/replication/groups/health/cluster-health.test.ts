@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import type { Latencies } from '../../../../src/base/slowness.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import { ClusterHealth } from '../../../../src/replication/groups/health/cluster-health.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import type { Latencies } from '../../../../src/base/slowness.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import { ClusterHealth } from '../../../../src/replication/groups/health/cluster-health.ts';
 import {
   LatencySampler,
   type LatencySamplerOptions,
-} from '../../../../src/replication/groups/health/latency-sampler.js';
+} from '../../../../src/replication/groups/health/latency-sampler.ts';
 
 const TICK_MS = 50;
 const FAST: Latencies = { cpu: 1, log: 1, tables: 1, network: 1 };

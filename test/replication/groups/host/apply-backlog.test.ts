@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { Applying } from '../../../../src/replication/groups/host/applying.js';
-import { entryBytes, type Entry } from '../../../../src/replication/raft/entry.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { Applying } from '../../../../src/replication/groups/host/applying.ts';
+import { entryBytes, type Entry } from '../../../../src/replication/raft/entry.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
 
 test('the backlog counts committed entries until they are applied or a snapshot replaces them', () => {
   const entry = { data: new Uint8Array(1000) } as Entry;

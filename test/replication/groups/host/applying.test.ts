@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { SimNode } from '../../../server/node/sim-node.js';
+import { Prng } from '../../../../sim/prng.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
 
 /** How many entries are applied before the clock is read. */
 const ENTRIES_PER_SLICE = 31;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { holdsUnlike } from '../../../base/holds-unlike.js';
-import { SimNode } from '../../../server/node/sim-node.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { holdsUnlike } from '../../../base/holds-unlike.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
 
 test('Rule revisions-only-rise: a value that a read found expired stays so when the power fails and the clock goes back', () =>
   holdsUnlike('cluster-clock-bound-unwritten', async () => {

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REVISIONS_PER_MS, revisionToMs } from '../../../../src/base/times.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ClusterClocks } from '../../../../src/replication/groups/host/cluster-clocks.js';
+import { REVISIONS_PER_MS, revisionToMs } from '../../../../src/base/times.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ClusterClocks } from '../../../../src/replication/groups/host/cluster-clocks.ts';
 import {
   initialConfiguration,
   NO_CONFIGURATION,
   type Configuration,
-} from '../../../../src/replication/raft/configuration.js';
-import { RevisionClock } from '../../../../src/replication/groups/revision-clock.js';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
+} from '../../../../src/replication/raft/configuration.ts';
+import { RevisionClock } from '../../../../src/replication/groups/revision-clock.ts';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
 
 const DAY_MS = 86_400_000;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EntryMemory } from '../../../../src/replication/groups/host/entry-memory.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
-import type { Entry } from '../../../../src/replication/raft/entry.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
+import { EntryMemory } from '../../../../src/replication/groups/host/entry-memory.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
+import type { Entry } from '../../../../src/replication/raft/entry.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
 
 const FIRST = groupOf(1, 3);
 const SECOND = groupOf(2, 3);

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { ClusterHealth } from '../../../../src/replication/groups/health/cluster-health.js';
-import { Leadership } from '../../../../src/replication/groups/host/leadership.js';
-import type { TurnSchedule } from '../../../../src/replication/groups/host/turn-schedule.js';
-import { WriteOrigins } from '../../../../src/replication/groups/host/write-origins.js';
-import type { Clock } from '../../../../src/ports/clock.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
-import { NO_MEMBER } from '../../../../src/replication/raft/entry.js';
-import { DEFAULT_RAFT_OPTIONS } from '../../../../src/replication/raft/options.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
-import { GROUP, MemoryHost, newDisk } from '../../raft/memory-host.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { ClusterHealth } from '../../../../src/replication/groups/health/cluster-health.ts';
+import { Leadership } from '../../../../src/replication/groups/host/leadership.ts';
+import type { TurnSchedule } from '../../../../src/replication/groups/host/turn-schedule.ts';
+import { WriteOrigins } from '../../../../src/replication/groups/host/write-origins.ts';
+import type { Clock } from '../../../../src/ports/clock.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
+import { NO_MEMBER } from '../../../../src/replication/raft/entry.ts';
+import { DEFAULT_RAFT_OPTIONS } from '../../../../src/replication/raft/options.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
+import { GROUP, MemoryHost, newDisk } from '../../raft/memory-host.ts';
 
 /**
  * Three members of a group. The first one leads, and its `leadership` has the goal to hand over to

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClockBounds } from '../../../../src/replication/groups/host/clock-bounds.js';
-import { Persisting, writingOf } from '../../../../src/replication/groups/host/persisting.js';
-import type { TurnSchedule } from '../../../../src/replication/groups/host/turn-schedule.js';
-import type { Log } from '../../../../src/storage/log/log.js';
-import { leadingGroup } from '../leading-group.js';
+import type { ClockBounds } from '../../../../src/replication/groups/host/clock-bounds.ts';
+import { Persisting, writingOf } from '../../../../src/replication/groups/host/persisting.ts';
+import type { TurnSchedule } from '../../../../src/replication/groups/host/turn-schedule.ts';
+import type { Log } from '../../../../src/storage/log/log.ts';
+import { leadingGroup } from '../leading-group.ts';
 
 test('an entry that finds the log full asks for another turn only after the log has made progress', () => {
   let requestedTurns = 0;

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import {
   SnapshotInstalls,
   type SnapshotInstallsOptions,
-} from '../../../../src/replication/groups/host/snapshot-installs.js';
-import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.js';
-import type { SnapshotMessage } from '../../../../src/replication/raft/message.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
+} from '../../../../src/replication/groups/host/snapshot-installs.ts';
+import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.ts';
+import type { SnapshotMessage } from '../../../../src/replication/raft/message.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
 
 test('Rule new-directory-new-member: a snapshot for the member that a node was before is refused, and the next one is taken', () => {
   const heard: number[] = [];

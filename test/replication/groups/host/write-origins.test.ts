@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WriteOrigins } from '../../../../src/replication/groups/host/write-origins.js';
+import { WriteOrigins } from '../../../../src/replication/groups/host/write-origins.ts';
 
 /** One group as n1 sees it. */
 class View {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { Scheduler } from '../../../../sim/ports/scheduler.js';
-import { SimClock } from '../../../../sim/ports/sim-clock.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { WritePacer } from '../../../../src/replication/groups/host/write-pacer.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { Scheduler } from '../../../../sim/ports/scheduler.ts';
+import { SimClock } from '../../../../sim/ports/sim-clock.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { WritePacer } from '../../../../src/replication/groups/host/write-pacer.ts';
 
 const COMMIT_MS = 3;
 const BYTES_PER_MS = 1000;

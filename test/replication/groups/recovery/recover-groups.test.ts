@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GroupRecovery, type RecoveredGroup } from '../../../../src/replication/groups/recovery/recover-groups.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.js';
-import { encodeConfiguration } from '../../../../src/replication/raft/configuration-codec.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
-import type { RaftEnvironment } from '../../../../src/replication/raft/options.js';
-import { Raft } from '../../../../src/replication/raft/raft.js';
-import { COPIED, COPY_ENDS, entryKindOf } from '../../../../src/replication/groups/entry-kinds.js';
+import { GroupRecovery, type RecoveredGroup } from '../../../../src/replication/groups/recovery/recover-groups.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.ts';
+import { encodeConfiguration } from '../../../../src/replication/raft/configuration-codec.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
+import type { RaftEnvironment } from '../../../../src/replication/raft/options.ts';
+import { Raft } from '../../../../src/replication/raft/raft.ts';
+import { COPIED, COPY_ENDS, entryKindOf } from '../../../../src/replication/groups/entry-kinds.ts';
 
 const NOTHING = new Uint8Array(0);
 const MEMBERS = ['n1', 'n2', 'n3'];

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { Repairs } from '../../../../src/replication/groups/recovery/repairs.js';
-import type { RaftStart } from '../../../../src/replication/raft/options.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { SimNode } from '../../../server/node/sim-node.js';
-import { FlippedRecord } from '../../../../sim/cluster/flipped-record.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { Repairs } from '../../../../src/replication/groups/recovery/repairs.ts';
+import type { RaftStart } from '../../../../src/replication/raft/options.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { SimNode } from '../../../server/node/sim-node.ts';
+import { FlippedRecord } from '../../../../sim/cluster/flipped-record.ts';
 
 /** Each group has its id, index and term. */
 function found(...groups: readonly (readonly [number, number, number])[]): RaftStart[] {

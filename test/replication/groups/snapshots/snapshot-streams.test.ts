@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionFailure } from '../../../../src/base/assert.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import type { Clock, Timer } from '../../../../src/ports/clock.js';
-import { RESUME_TIMEOUT_MS } from '../../../../src/replication/groups/snapshots/snapshot-header.js';
-import type { BulkSource } from '../../../../src/replication/groups/snapshots/snapshot-receiver.js';
+import { AssertionFailure } from '../../../../src/base/assert.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import type { Clock, Timer } from '../../../../src/ports/clock.ts';
+import { RESUME_TIMEOUT_MS } from '../../../../src/replication/groups/snapshots/snapshot-header.ts';
+import type { BulkSource } from '../../../../src/replication/groups/snapshots/snapshot-receiver.ts';
 import {
   SnapshotStreams,
   type SnapshotStreamsOptions,
-} from '../../../../src/replication/groups/snapshots/snapshot-streams.js';
-import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.js';
-import type { Raft } from '../../../../src/replication/raft/raft.js';
-import { encodeConfiguration } from '../../../../src/replication/raft/configuration-codec.js';
-import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
-import type { Group } from '../../../../src/replication/groups/group.js';
+} from '../../../../src/replication/groups/snapshots/snapshot-streams.ts';
+import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.ts';
+import type { Raft } from '../../../../src/replication/raft/raft.ts';
+import { encodeConfiguration } from '../../../../src/replication/raft/configuration-codec.ts';
+import { initialConfiguration } from '../../../../src/replication/raft/configuration.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
 
 const CONFIGURATION = Buffer.from(encodeConfiguration(initialConfiguration(['n1', 'n2']))).toString('hex');
 const SNAPSHOT = { index: 5, term: 1, revision: 9, configIndex: 0, floor: 0, configuration: CONFIGURATION };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { clusterMapFields } from '../../../../src/server/api/binary/cluster-map-answer.js';
+import type { ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { clusterMapFields } from '../../../../src/server/api/binary/cluster-map-answer.ts';
 
 const MAP = { epoch: 1, nodes: ['n1', 'n2', 'n3', 'n4'].map((nodeId) => ({ nodeId })) } as unknown as ClusterMap;
 

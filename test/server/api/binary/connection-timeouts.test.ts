@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectionTimeouts } from '../../../../src/server/api/binary/connection-timeouts.js';
-import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.js';
+import { ConnectionTimeouts } from '../../../../src/server/api/binary/connection-timeouts.ts';
+import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.ts';
 
 test('a mirror has ten minutes to read one write, and another client half a minute', () => {
   const stalledAfterMs = (isLinkSlow: boolean): number => {

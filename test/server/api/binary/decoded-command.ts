@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.js';
-import type { CheckedCommand } from '../../../../src/server/api/binary/requests.js';
-import type { Session } from '../../../../src/server/api/operations/binary-request.js';
-import { operationOf } from '../../../../src/server/api/operations/table.js';
-import { decodeRequest } from '../../../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.js';
-import type { Command } from '../../../../src/database/commands/command.js';
+import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.ts';
+import type { CheckedCommand } from '../../../../src/server/api/binary/requests.ts';
+import type { Session } from '../../../../src/server/api/operations/binary-request.ts';
+import { operationOf } from '../../../../src/server/api/operations/table.ts';
+import { decodeRequest } from '../../../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.ts';
+import type { Command } from '../../../../src/database/commands/command.ts';
 
 /** The command that the server makes of the frame of a write. */
 export function decodedCommand(frame: Uint8Array): Command {

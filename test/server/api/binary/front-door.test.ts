@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { SlowRequests } from '../../../../src/server/observability/slow-requests.js';
-import { LogLines } from '../log-lines.js';
-import { ManualClock, RawClient, bytes, startServer, type Running } from './harness.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { SlowRequests } from '../../../../src/server/observability/slow-requests.ts';
+import { LogLines } from '../log-lines.ts';
+import { ManualClock, RawClient, bytes, startServer, type Running } from './harness.ts';
 
 interface Observed extends Running {
   readonly clock: ManualClock;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import net from 'node:net';
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
-import { jsonProblem } from '../../../../src/encoding/codec/json-scan.js';
+import { jsonProblem } from '../../../../src/encoding/codec/json-scan.ts';
 import {
   DEFAULT_MAX_FRAME_BYTES,
   PROTOCOL_MAGIC,
@@ -10,18 +10,18 @@ import {
   type Response,
   decodeResponse,
   encodeRequestFrame,
-} from '../../../../src/encoding/codec/client-protocol.js';
-import { FrameSplitter } from '../../../../src/encoding/codec/frame.js';
-import { MAX_MEMORY_WAIT_MS, type MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import { NodeNetwork } from '../../../../src/platform/network/node-network.js';
-import { sendQueueBytes } from '../../../../src/platform/network/send-queues.js';
-import type { Clock, Timer } from '../../../../src/ports/clock.js';
-import type { TcpLimits } from '../../../../src/server/api/binary/limits.js';
-import { Metrics } from '../../../../src/server/observability/metrics.js';
-import { NodeRandom } from '../../../../src/platform/node-random.js';
-import { TcpServer, type TcpServerOptions } from '../../../../src/server/api/binary/tcp-server.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
+} from '../../../../src/encoding/codec/client-protocol.ts';
+import { FrameSplitter } from '../../../../src/encoding/codec/frame.ts';
+import { MAX_MEMORY_WAIT_MS, type MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import { NodeNetwork } from '../../../../src/platform/network/node-network.ts';
+import { sendQueueBytes } from '../../../../src/platform/network/send-queues.ts';
+import type { Clock, Timer } from '../../../../src/ports/clock.ts';
+import type { TcpLimits } from '../../../../src/server/api/binary/limits.ts';
+import { Metrics } from '../../../../src/server/observability/metrics.ts';
+import { NodeRandom } from '../../../../src/platform/node-random.ts';
+import { TcpServer, type TcpServerOptions } from '../../../../src/server/api/binary/tcp-server.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
 
 /** Time that stands still until a test moves it; call backs run when they are due. */
 export class ManualClock extends NodeClock {

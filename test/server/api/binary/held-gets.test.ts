@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import type { TcpLimits } from '../../../../src/server/api/binary/limits.js';
-import { SlowRequests } from '../../../../src/server/observability/slow-requests.js';
-import { ConfirmingService } from '../../../database/service/confirming-service.js';
-import { LogLines } from '../log-lines.js';
-import { bytes, ManualClock, RawClient, startServer } from './harness.js';
+import { Prng } from '../../../../sim/prng.ts';
+import type { TcpLimits } from '../../../../src/server/api/binary/limits.ts';
+import { SlowRequests } from '../../../../src/server/observability/slow-requests.ts';
+import { ConfirmingService } from '../../../database/service/confirming-service.ts';
+import { LogLines } from '../log-lines.ts';
+import { bytes, ManualClock, RawClient, startServer } from './harness.ts';
 
 const text = (value: Uint8Array | null | undefined): string => Buffer.from(value ?? []).toString();
 const gets = (count: number, key: string) =>

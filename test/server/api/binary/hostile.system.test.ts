@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
-import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import { PROTOCOL_MAGIC, encodeRequestFrame } from '../../../../src/encoding/codec/client-protocol.js';
-import { until } from '../../../integration/data-directory.js';
-import { ManualClock, RawClient, advanceUntilEviction, bytes, startServer } from './harness.js';
+import { AdmissionQueue } from '../../../../src/ports/admission-queue.ts';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import { PROTOCOL_MAGIC, encodeRequestFrame } from '../../../../src/encoding/codec/client-protocol.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { ManualClock, RawClient, advanceUntilEviction, bytes, startServer } from './harness.ts';
 
 const ROUNDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 150);
 const hello = encodeRequestFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1 } });

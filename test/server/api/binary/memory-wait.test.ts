@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import { until } from '../../../integration/data-directory.js';
-import { bytes, ManualClock, RawClient, startServer } from './harness.js';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { bytes, ManualClock, RawClient, startServer } from './harness.ts';
 
 const key = bytes('large');
 

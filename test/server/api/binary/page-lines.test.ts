@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.js';
-import { MAX_LINE_VALUE_BYTES } from '../../../../src/server/api/binary/range-stream.js';
-import { RawClient, bytes, startServer } from './harness.js';
+import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.ts';
+import { MAX_LINE_VALUE_BYTES } from '../../../../src/server/api/binary/range-stream.ts';
+import { RawClient, bytes, startServer } from './harness.ts';
 
 const text = (field: Uint8Array | null | undefined): string => Buffer.from(field ?? []).toString();
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import type { AuditedFields } from '../../../../src/server/observability/audit-log.js';
-import { until } from '../../../integration/data-directory.js';
-import { heldQueries } from '../held-queries.js';
-import { bytes, ManualClock, RawClient, startServer } from './harness.js';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import type { AuditedFields } from '../../../../src/server/observability/audit-log.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { heldQueries } from '../held-queries.ts';
+import { bytes, ManualClock, RawClient, startServer } from './harness.ts';
 
 const json = bytes('{"prefix":"a","filter":{"name":"hidden"}}');
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.js';
-import { BinaryClient } from '../../../../src/client/client.js';
-import { UnavailableError } from '../../../../src/client/index.js';
-import type { RequestSeries } from '../../../../src/server/observability/request-metrics.js';
-import { NodeNetwork } from '../../../../src/platform/network/node-network.js';
-import { NodeRandom } from '../../../../src/platform/node-random.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { bytes, ManualClock, RawClient, startServer } from './harness.js';
+import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.ts';
+import { BinaryClient } from '../../../../src/client/client.ts';
+import { UnavailableError } from '../../../../src/client/index.ts';
+import type { RequestSeries } from '../../../../src/server/observability/request-metrics.ts';
+import { NodeNetwork } from '../../../../src/platform/network/node-network.ts';
+import { NodeRandom } from '../../../../src/platform/node-random.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { bytes, ManualClock, RawClient, startServer } from './harness.ts';
 
 const key = bytes('a');
 

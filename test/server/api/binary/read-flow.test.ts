@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Connection } from '../../../../src/ports/network.js';
-import { ReadFlow } from '../../../../src/server/api/binary/read-flow.js';
+import type { Connection } from '../../../../src/ports/network.ts';
+import { ReadFlow } from '../../../../src/server/api/binary/read-flow.ts';
 
 /** A flow on a busy node, which queues every chunk. `events` records the calls of the socket and the turns. */
 function busyFlow(): { flow: ReadFlow; events: string[]; giveTurn: () => void } {

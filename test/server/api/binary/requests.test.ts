@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { encodeRequestFrame, type RequestFields } from '../../../../src/encoding/codec/client-protocol.js';
-import { RawClient, bytes, startServer } from './harness.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { encodeRequestFrame, type RequestFields } from '../../../../src/encoding/codec/client-protocol.ts';
+import { RawClient, bytes, startServer } from './harness.ts';
 
 const key = bytes('user:1');
 const value = bytes('{"a":1}');

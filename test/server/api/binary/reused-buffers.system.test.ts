@@ -9,13 +9,13 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { json } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { bufferPool } from '../../../../src/base/pooled-buffer.js';
-import { makeAuthority, makeNodeCertificate } from '../../../../src/cli/commands/admin/make-certificate.js';
-import { CairnClient } from '../../../../src/client/index.js';
-import type { RunningNode } from '../../../../src/main.js';
-import { afterwards, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { bufferPool } from '../../../../src/base/pooled-buffer.ts';
+import { makeAuthority, makeNodeCertificate } from '../../../../src/cli/commands/admin/make-certificate.ts';
+import { CairnClient } from '../../../../src/client/index.ts';
+import type { RunningNode } from '../../../../src/main.ts';
+import { afterwards, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
 
 bufferPool.poisonsBuffers = true;
 

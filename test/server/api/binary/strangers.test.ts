@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { PROTOCOL_MAGIC, type RequestFields } from '../../../../src/encoding/codec/client-protocol.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { AUDIENCE, FOREIGN_KEYS, ISSUER, strangeTokens } from '../../../database/access/strange-tokens.js';
-import { bytes, RawClient, startServer } from './harness.js';
+import { PROTOCOL_MAGIC, type RequestFields } from '../../../../src/encoding/codec/client-protocol.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { AUDIENCE, FOREIGN_KEYS, ISSUER, strangeTokens } from '../../../database/access/strange-tokens.ts';
+import { bytes, RawClient, startServer } from './harness.ts';
 
 const FOREIGN = { issuer: ISSUER, audience: AUDIENCE, keys: () => FOREIGN_KEYS };
 const key = bytes('secret');

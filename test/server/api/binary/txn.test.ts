@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { wire, type RequestFields, type Response } from '../../../../src/encoding/codec/client-protocol.js';
-import { RawClient, bytes, startServer } from './harness.js';
+import { wire, type RequestFields, type Response } from '../../../../src/encoding/codec/client-protocol.ts';
+import { RawClient, bytes, startServer } from './harness.ts';
 
 type TxnFields = NonNullable<RequestFields['txn']>;
 const { EQUAL, GREATER } = wire.CompareOperator;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WatchStream, type WatchOwner } from '../../../../src/server/api/binary/watch-stream.js';
-import { wire } from '../../../../src/encoding/codec/client-protocol.js';
-import type { Service } from '../../../../src/database/service/service.js';
-import type { Change } from '../../../../src/database/watch/change.js';
-import type { WatchEvent } from '../../../../src/database/watch/watch.js';
+import { WatchStream, type WatchOwner } from '../../../../src/server/api/binary/watch-stream.ts';
+import { wire } from '../../../../src/encoding/codec/client-protocol.ts';
+import type { Service } from '../../../../src/database/service/service.ts';
+import type { Change } from '../../../../src/database/watch/change.ts';
+import type { WatchEvent } from '../../../../src/database/watch/watch.ts';
 
 const BYTES = new Uint8Array(600 << 10);
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { RequestFields, Response } from '../../../../src/encoding/codec/client-protocol.js';
-import { WatchedNode } from '../../node/watched-node.js';
-import { bytes, RawClient } from './harness.js';
+import type { RequestFields, Response } from '../../../../src/encoding/codec/client-protocol.ts';
+import { WatchedNode } from '../../node/watched-node.ts';
+import { bytes, RawClient } from './harness.ts';
 
 const node = await WatchedNode.shared();
 

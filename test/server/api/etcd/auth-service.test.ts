@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AccessChange, AuthConfig } from '../../../../src/database/access/auth-config.js';
-import { AuthService } from '../../../../src/server/api/etcd/auth/auth-service.js';
-import type { MethodCaller, MethodHost } from '../../../../src/server/api/etcd/method.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
+import type { AccessChange, AuthConfig } from '../../../../src/database/access/auth-config.ts';
+import { AuthService } from '../../../../src/server/api/etcd/auth/auth-service.ts';
+import type { MethodCaller, MethodHost } from '../../../../src/server/api/etcd/method.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
 
 const CALLS: Readonly<Record<string, (auth: AuthService) => Promise<void>>> = {
   'creates no user': (auth) => auth.addUser('eve', 'password of a thief'),

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GRPC_CODES as CODES } from '../../../../src/ports/grpc.js';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { connect, enableKeyspace } from './etcd-node.js';
+import { GRPC_CODES as CODES } from '../../../../src/ports/grpc.ts';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { connect, enableKeyspace } from './etcd-node.ts';
 
 const name = Buffer.from('job');
 const QUEUE = { key: Buffer.from('job/'), rangeEnd: Buffer.from('job0'), countOnly: true };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import type { ConnectionOptions } from 'node:tls';
-import { fetchNode } from '../../../../src/cli/connect/fetch-node.js';
-import { afterwards } from '../../../integration/data-directory.js';
-import { EtcdClient } from '../../../../bench/runner/etcd-client.js';
+import { fetchNode } from '../../../../src/cli/connect/fetch-node.ts';
+import { afterwards } from '../../../integration/data-directory.ts';
+import { EtcdClient } from '../../../../bench/runner/etcd-client.ts';
 
 /** `origin` is that of a management port. */
 export async function enableKeyspace(origin: string, token = '', tlsCa?: string): Promise<void> {

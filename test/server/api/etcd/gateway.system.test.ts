@@ -5,12 +5,12 @@ import http, { type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { ROUTES } from '../../../../src/server/api/etcd/gateway/routes.js';
-import { METHODS } from '../../../../src/server/api/etcd/table.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { connect, enableKeyspace } from './etcd-node.js';
-import { base64, callJson, linesOf, openJson } from './gateway-client.js';
+import { ROUTES } from '../../../../src/server/api/etcd/gateway/routes.ts';
+import { METHODS } from '../../../../src/server/api/etcd/table.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { connect, enableKeyspace } from './etcd-node.ts';
+import { base64, callJson, linesOf, openJson } from './gateway-client.ts';
 
 const key = base64('/a');
 const FRIEND = 'https://friend.example';

@@ -6,11 +6,11 @@ import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { LOGGED_IN, LOGIN_MS } from '../../../../src/database/access/auth-config.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { enableKeyspace } from './etcd-node.js';
-import { callJson } from './gateway-client.js';
+import { LOGGED_IN, LOGIN_MS } from '../../../../src/database/access/auth-config.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { enableKeyspace } from './etcd-node.ts';
+import { callJson } from './gateway-client.ts';
 
 /** Resolves when the node has admitted the headers. The result sends the body, and resolves as `callJson` does. */
 async function sendHeaders(t: TestContext, url: string, headers = {}): Promise<() => Promise<string>> {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SORT_ORDER } from '../../../../src/encoding/codec/etcd-messages.js';
-import { afterwards, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { connect, enableKeyspace } from './etcd-node.js';
-import { base64, callJson } from './gateway-client.js';
+import { SORT_ORDER } from '../../../../src/encoding/codec/etcd-messages.ts';
+import { afterwards, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { connect, enableKeyspace } from './etcd-node.ts';
+import { base64, callJson } from './gateway-client.ts';
 
 const keyOf = (i: number) => Buffer.from(`/${String(i).padStart(3, '0')}`);
 const ALL = { key: Buffer.from('/'), rangeEnd: Buffer.from('0') };

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import http2 from 'node:http2';
 import { test } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { encodeEtcd } from '../../../../src/encoding/codec/etcd-protocol.js';
-import { withPrefix } from '../../../../src/platform/grpc/framing.js';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { connect, enableKeyspace } from './etcd-node.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { encodeEtcd } from '../../../../src/encoding/codec/etcd-protocol.ts';
+import { withPrefix } from '../../../../src/platform/grpc/framing.ts';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { connect, enableKeyspace } from './etcd-node.ts';
 
 const LISTS = 600;
 const RANGE_HEADERS = { ':method': 'POST', ':path': '/etcdserverpb.KV/Range', 'content-type': 'application/grpc' };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { Watches } from '../../../../src/database/watch/watches.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { enableKeyspace } from './etcd-node.js';
-import { base64, linesOf, openJson } from './gateway-client.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { Watches } from '../../../../src/database/watch/watches.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { enableKeyspace } from './etcd-node.ts';
+import { base64, linesOf, openJson } from './gateway-client.ts';
 
 test('a rejected watcher and a broken stream each count once, unless the client or a restart is the cause', async (t) => {
   const node = await startInProcess(temporaryDirectory(t), [...SMALL, '--partitions', '1', '--etcd-port', '0']);

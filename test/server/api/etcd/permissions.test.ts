@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ETCD_KEYS } from '../../../../src/base/etcd-keys.js';
-import { ADMIN_ROLE, rulesOf, type Role } from '../../../../src/base/roles.js';
-import { Grants } from '../../../../src/database/access/grants.js';
-import type { Permission } from '../../../../src/encoding/codec/etcd-auth-messages.js';
+import { ETCD_KEYS } from '../../../../src/base/etcd-keys.ts';
+import { ADMIN_ROLE, rulesOf, type Role } from '../../../../src/base/roles.ts';
+import { Grants } from '../../../../src/database/access/grants.ts';
+import type { Permission } from '../../../../src/encoding/codec/etcd-auth-messages.ts';
 import {
   mustBeDeletable,
   permissionsOf,
   ROOT_ROLE,
   withoutPermission,
   withPermission,
-} from '../../../../src/server/api/etcd/auth/permissions.js';
+} from '../../../../src/server/api/etcd/auth/permissions.ts';
 
 const EMPTY: Role = { name: 'app', allow: [] };
 const KEYS = ['\0', '\0\0', '%41', 'A', 'a', 'a\0', 'a\xff', 'b', '\xc3\xa4', '\xef\xbb\xbf', '\xff', '\xff\xff'];

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
+import { ForwardedCalls } from '../../../../src/server/api/forwarded/forwarded-calls.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
 import {
   decodeResponse,
   encodeRequestFrame,
   type RequestFields,
   type Response,
-} from '../../../../src/encoding/codec/client-protocol.js';
-import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.js';
-import { CALL } from '../../../../src/database/service/routing/routed-call.js';
-import { answerOf } from '../../../replication/peers/response-of.js';
-import { RoutingWorld } from '../../../database/service/routing/routing-world.js';
-import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../../src/ports/memory-budget.js';
+} from '../../../../src/encoding/codec/client-protocol.ts';
+import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.ts';
+import { CALL } from '../../../../src/database/service/routing/routed-call.ts';
+import { answerOf } from '../../../replication/peers/response-of.ts';
+import { RoutingWorld } from '../../../database/service/routing/routing-world.ts';
+import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../../src/ports/memory-budget.ts';
 
 const key = Buffer.from('a');
 const value = Buffer.from('{"a":1}');

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { writeAnswer } from '../../../../src/server/api/http/response/answer.js';
-import { HttpContext, type HttpContextOptions } from '../../../../src/server/api/http/context.js';
-import { Exchange } from '../../../../src/server/api/http/exchange.js';
-import type { HttpResponse } from '../../../../src/ports/http.js';
-import { Metrics } from '../../../../src/server/observability/metrics.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { writeAnswer } from '../../../../src/server/api/http/response/answer.ts';
+import { HttpContext, type HttpContextOptions } from '../../../../src/server/api/http/context.ts';
+import { Exchange } from '../../../../src/server/api/http/exchange.ts';
+import type { HttpResponse } from '../../../../src/ports/http.ts';
+import { Metrics } from '../../../../src/server/observability/metrics.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
 
 /** A socket that takes a few bytes of a body at a time. */
 class SlowSocket {

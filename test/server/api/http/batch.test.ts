@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 const JSON_TYPE = { 'Content-Type': 'application/json' };
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import test, { type TestContext } from 'node:test';
-import { chooseServer } from '../../../../src/platform/http/choose-server.js';
-import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
-import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import { MAX_QUEUED_BYTES } from '../../../../src/ports/queue-pool.js';
-import { until } from '../../../integration/data-directory.js';
-import { advanceUntilEviction, ManualClock } from '../binary/harness.js';
-import { rawExchange, startFixture, type Fixture } from './http-fixture.js';
+import { chooseServer } from '../../../../src/platform/http/choose-server.ts';
+import { AdmissionQueue } from '../../../../src/ports/admission-queue.ts';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import { MAX_QUEUED_BYTES } from '../../../../src/ports/queue-pool.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { advanceUntilEviction, ManualClock } from '../binary/harness.ts';
+import { rawExchange, startFixture, type Fixture } from './http-fixture.ts';
 
 const MIB = 1 << 20;
 

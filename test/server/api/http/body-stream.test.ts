@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BodyStream, MAX_SLOW_STREAMS } from '../../../../src/server/api/http/response/body-stream.js';
-import type { Exchange } from '../../../../src/server/api/http/exchange.js';
-import { MAX_CORKED_BYTES } from '../../../../src/ports/http.js';
+import { BodyStream, MAX_SLOW_STREAMS } from '../../../../src/server/api/http/response/body-stream.ts';
+import type { Exchange } from '../../../../src/server/api/http/exchange.ts';
+import { MAX_CORKED_BYTES } from '../../../../src/ports/http.ts';
 
 const HEADERS = `text/plain\r\nX: ${'x'.repeat(5000)}`;
 /** What uWebSockets.js adds to the first chunk, at most. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { BrowserGuard, type BrowserGuardOptions } from '../../../../src/server/api/http/browser-guard.js';
-import { hostName } from '../../../../src/base/host-name.js';
-import type { HttpResponse } from '../../../../src/ports/http.js';
+import { BrowserGuard, type BrowserGuardOptions } from '../../../../src/server/api/http/browser-guard.ts';
+import { hostName } from '../../../../src/base/host-name.ts';
+import type { HttpResponse } from '../../../../src/ports/http.ts';
 
 const LOOPBACK = [127, 0, 0, 1];
 const ELSEWHERE = [10, 0, 0, 7];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { servedOpenApi } from '../../../../src/server/api/operations/openapi.js';
-import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
+import { servedOpenApi } from '../../../../src/server/api/operations/openapi.ts';
+import { afterwards, temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
 
 const ORIGIN = 'https://app.example';
 

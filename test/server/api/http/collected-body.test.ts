@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import type { Exchange } from '../../../../src/server/api/http/exchange.js';
-import { CollectedBody } from '../../../../src/server/api/http/request/collected-body.js';
-import { RequestGate } from '../../../../src/server/api/request-gate.js';
-import { ManualClock } from '../binary/harness.js';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import type { Exchange } from '../../../../src/server/api/http/exchange.ts';
+import { CollectedBody } from '../../../../src/server/api/http/request/collected-body.ts';
+import { RequestGate } from '../../../../src/server/api/request-gate.ts';
+import { ManualClock } from '../binary/harness.ts';
 
 const KIB = 1 << 10;
 const MIB = 1 << 20;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 function write(fixture: Fixture, method: 'PUT' | 'DELETE', headers: Record<string, string>): Promise<Response> {
   return fixture.fetch('/api/v1/kv/a', {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { converse } from '../../../ports/http-client.js';
-import { get } from '../../../ports/http-conformance.js';
-import { SERVERS } from '../../../ports/http-servers.js';
-import { LogLines } from '../log-lines.js';
-import { startFixture } from './http-fixture.js';
+import { converse } from '../../../ports/http-client.ts';
+import { get } from '../../../ports/http-conformance.ts';
+import { SERVERS } from '../../../ports/http-servers.ts';
+import { LogLines } from '../log-lines.ts';
+import { startFixture } from './http-fixture.ts';
 
 const PUT = 'PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\n{"value":1}';
 const warningsOf = (logger: LogLines) =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { startFixture } from './http-fixture.js';
+import { startFixture } from './http-fixture.ts';
 
 const CASES = [
   ['redirects to a console on the same address', '127.0.0.1', 0, '//127.0.0.1:7/'],

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { request, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { TestContext } from 'node:test';
-import { afterwards } from '../../../integration/data-directory.js';
+import { afterwards } from '../../../integration/data-directory.ts';
 
 /** A server-sent event. */
 export interface SentEvent {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { DIRECTORY_TOKEN } from '../../../database/access/memory-access.js';
-import { headerName } from '../../../../src/server/api/http/request/request-headers.js';
-import { nothingHappened, send, startApi, type Call } from './every-route.js';
+import { DIRECTORY_TOKEN } from '../../../database/access/memory-access.ts';
+import { headerName } from '../../../../src/server/api/http/request/request-headers.ts';
+import { nothingHappened, send, startApi, type Call } from './every-route.ts';
 
 /** Those of RFC 9110 for writes, and one that nobody knows. */
 const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since', 'if-new'];

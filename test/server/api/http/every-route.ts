@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { request, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { TestContext } from 'node:test';
-import type { BrowserGuardOptions } from '../../../../src/server/api/http/browser-guard.js';
-import type { HttpServerOptions } from '../../../../src/server/api/http/http-server.js';
-import type { BackupCalls } from '../../../../src/server/api/operations/management/calls.js';
-import { OPENAPI } from '../../../../src/server/api/operations/openapi.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { memoryAccess, type MemoryAccess } from '../../../database/access/memory-access.js';
-import { startMemoryManagement } from '../management/memory-management.js';
-import { startFixture, type Fixture } from './http-fixture.js';
-import { memorySchemas } from './memory-schemas.js';
+import type { BrowserGuardOptions } from '../../../../src/server/api/http/browser-guard.ts';
+import type { HttpServerOptions } from '../../../../src/server/api/http/http-server.ts';
+import type { BackupCalls } from '../../../../src/server/api/operations/management/calls.ts';
+import { OPENAPI } from '../../../../src/server/api/operations/openapi.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { memoryAccess, type MemoryAccess } from '../../../database/access/memory-access.ts';
+import { startMemoryManagement } from '../management/memory-management.ts';
+import { startFixture, type Fixture } from './http-fixture.ts';
+import { memorySchemas } from './memory-schemas.ts';
 
 interface JsonSchema {
   readonly type?: unknown;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import test from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { SlowRequests } from '../../../../src/server/observability/slow-requests.js';
-import { LogLines } from '../log-lines.js';
-import { ManualClock } from '../binary/harness.js';
-import { send, startApi } from './every-route.js';
-import { problemOf, rawExchange, startFixture } from './http-fixture.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { SlowRequests } from '../../../../src/server/observability/slow-requests.ts';
+import { LogLines } from '../log-lines.ts';
+import { ManualClock } from '../binary/harness.ts';
+import { send, startApi } from './every-route.ts';
+import { problemOf, rawExchange, startFixture } from './http-fixture.ts';
 
 const MADE_ID = /^[\da-z]+-\d+$/;
 

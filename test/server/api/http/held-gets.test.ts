@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import type { Service } from '../../../../src/database/service/service.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import { RequestGate } from '../../../../src/server/api/request-gate.js';
-import { ConfirmingService } from '../../../database/service/confirming-service.js';
-import { problemOf, startFixture } from './http-fixture.js';
+import type { Service } from '../../../../src/database/service/service.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import { RequestGate } from '../../../../src/server/api/request-gate.ts';
+import { ConfirmingService } from '../../../database/service/confirming-service.ts';
+import { problemOf, startFixture } from './http-fixture.ts';
 
 async function until(isSo: () => boolean): Promise<void> {
   while (!isSo()) await new Promise((resolve) => setImmediate(resolve));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import test from 'node:test';
-import { nothingHappened, startApi, type Call } from './every-route.js';
-import { rawExchange } from './http-fixture.js';
+import { nothingHappened, startApi, type Call } from './every-route.ts';
+import { rawExchange } from './http-fixture.ts';
 
 /** Changes something on either port. */
 const hidden = 'PUT /api/v1/kv/hidden HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\n{"value":1}';

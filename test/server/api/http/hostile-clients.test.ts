@@ -1,9 +1,9 @@
-import { put } from '../../../../sim/writing.js';
+import { put } from '../../../../sim/writing.ts';
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';
 import test from 'node:test';
-import { rawExchange, startFixture, type Fixture } from './http-fixture.js';
+import { rawExchange, startFixture, type Fixture } from './http-fixture.ts';
 
 const GET_A = 'GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n';
 

@@ -1,18 +1,18 @@
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { chooseServer } from '../../../../src/platform/http/choose-server.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import { NodeRandom } from '../../../../src/platform/node-random.js';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { chooseServer } from '../../../../src/platform/http/choose-server.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import { NodeRandom } from '../../../../src/platform/node-random.ts';
 import {
   startHttpServer,
   type HttpServerOptions,
   type HttpServer,
-} from '../../../../src/server/api/http/http-server.js';
-import { Metrics } from '../../../../src/server/observability/metrics.js';
-import { memoryIndexes } from './memory-indexes.js';
-import { memorySchemas } from './memory-schemas.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
+} from '../../../../src/server/api/http/http-server.ts';
+import { Metrics } from '../../../../src/server/observability/metrics.ts';
+import { memoryIndexes } from './memory-indexes.ts';
+import { memorySchemas } from './memory-schemas.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
 
 export interface Fixture {
   readonly service: MemoryService;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { revisionToMs } from '../../../../src/base/times.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { revisionToMs } from '../../../../src/base/times.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 interface Version {
   readonly value?: unknown;

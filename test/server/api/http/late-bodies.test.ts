@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { request, type ClientRequest, type IncomingMessage } from 'node:http';
 import { test, type TestContext } from 'node:test';
-import { memoryAccess, peopledAccess, type MemoryAccess } from '../../../database/access/memory-access.js';
-import { startApi, type Api } from './every-route.js';
+import { memoryAccess, peopledAccess, type MemoryAccess } from '../../../database/access/memory-access.ts';
+import { startApi, type Api } from './every-route.ts';
 
 /** A request whose headers the node has, and the end of whose body it has not. */
 class HeldRequest {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import test from 'node:test';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import type { Timer } from '../../../../src/ports/clock.js';
-import { rawExchange, startFixture } from './http-fixture.js';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import type { Timer } from '../../../../src/ports/clock.ts';
+import { rawExchange, startFixture } from './http-fixture.ts';
 
 test('drain finishes what is under way with Connection: close and takes no new connections', async (t) => {
   const fixture = await startFixture(t);

@@ -1,11 +1,11 @@
-import type { IndexCalls } from '../../../../src/server/api/operations/data-calls.js';
-import type { IndexJson } from '../../../../src/base/query-json.js';
-import type { IndexDefinition } from '../../../../src/database/commands/index-rows.js';
+import type { IndexCalls } from '../../../../src/server/api/operations/data-calls.ts';
+import type { IndexJson } from '../../../../src/base/query-json.ts';
+import type { IndexDefinition } from '../../../../src/database/commands/index-rows.ts';
 import {
   indexNotFound,
   parseIndexDefinition,
   withDefinition,
-} from '../../../../src/database/index-catalog/index-definitions.js';
+} from '../../../../src/database/index-catalog/index-definitions.ts';
 
 /** The indexes of a cluster without partitions: they can be created and listed, and have no rows. */
 export function memoryIndexes(): IndexCalls {

@@ -1,9 +1,9 @@
-import type { SchemaCalls } from '../../../../src/server/api/operations/data-calls.js';
-import { schemaJobs } from '../../../../src/encoding/json/schema/jobs.js';
-import { LongChecks } from '../../../../src/database/schemas/long-checks.js';
-import { prefixRulesOf } from '../../../../src/database/schemas/prefix-rule.js';
-import { withoutSchema, withSchema, type SchemaSet } from '../../../../src/database/schemas/schema-set.js';
-import { Trial } from '../../../../src/database/schemas/trial.js';
+import type { SchemaCalls } from '../../../../src/server/api/operations/data-calls.ts';
+import { schemaJobs } from '../../../../src/encoding/json/schema/jobs.ts';
+import { LongChecks } from '../../../../src/database/schemas/long-checks.ts';
+import { prefixRulesOf } from '../../../../src/database/schemas/prefix-rule.ts';
+import { withoutSchema, withSchema, type SchemaSet } from '../../../../src/database/schemas/schema-set.ts';
+import { Trial } from '../../../../src/database/schemas/trial.ts';
 
 /** The schemas of a cluster without partitions: they can be set and listed, and no write is checked. */
 export function memorySchemas(): SchemaCalls {

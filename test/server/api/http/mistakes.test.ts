@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { chooseServer } from '../../../../src/platform/http/choose-server.js';
-import { rawExchange, startFixture } from './http-fixture.js';
+import { chooseServer } from '../../../../src/platform/http/choose-server.ts';
+import { rawExchange, startFixture } from './http-fixture.ts';
 
 const VALUE = '{"value":1}';
 const CHUNKED = 'Transfer-Encoding: chunked';

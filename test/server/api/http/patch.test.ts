@@ -6,9 +6,9 @@ import {
   mergePatchCases,
   patchCases,
   type PatchCase,
-} from '../../../encoding/json/cases.js';
-import { OWN_PATCH_CASES } from '../../../encoding/json/own-cases.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+} from '../../../encoding/json/cases.ts';
+import { OWN_PATCH_CASES } from '../../../encoding/json/own-cases.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 const TYPES = { merge: 'application/merge-patch+json', json: 'application/json-patch+json' };
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { revisionToMs } from '../../../../src/base/times.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { startApi } from './every-route.js';
-import { problemOf, startFixture } from './http-fixture.js';
+import { revisionToMs } from '../../../../src/base/times.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { startApi } from './every-route.ts';
+import { problemOf, startFixture } from './http-fixture.ts';
 
 const KEY = '/api/v1/kv/k';
 const JSON_TYPE = 'application/json';

@@ -3,16 +3,16 @@ import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import test, { type TestContext } from 'node:test';
-import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.js';
-import type { HttpServerOptions } from '../../../../src/server/api/http/http-server.js';
-import type { PluginProblem } from '../../../../src/base/plugin-messages.js';
-import { chooseServer } from '../../../../src/platform/http/choose-server.js';
-import { peopledAccess, type MemoryAccess } from '../../../database/access/memory-access.js';
-import { until } from '../../../integration/data-directory.js';
-import { pluginWorld, REQUEST_TIMEOUT_MS } from '../../../plugins/host/scripted-processes.js';
-import { startFixture } from './http-fixture.js';
-import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
+import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.ts';
+import type { HttpServerOptions } from '../../../../src/server/api/http/http-server.ts';
+import type { PluginProblem } from '../../../../src/base/plugin-messages.ts';
+import { chooseServer } from '../../../../src/platform/http/choose-server.ts';
+import { peopledAccess, type MemoryAccess } from '../../../database/access/memory-access.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { pluginWorld, REQUEST_TIMEOUT_MS } from '../../../plugins/host/scripted-processes.ts';
+import { startFixture } from './http-fixture.ts';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
 
 type Headers = Readonly<Record<string, string | number>>;
 

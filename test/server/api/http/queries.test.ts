@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { AuditedFields } from '../../../../src/server/observability/audit-log.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { until } from '../../../integration/data-directory.js';
-import { heldQueries } from '../held-queries.js';
-import { problemOf, startFixture } from './http-fixture.js';
+import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { AuditedFields } from '../../../../src/server/observability/audit-log.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { heldQueries } from '../held-queries.ts';
+import { problemOf, startFixture } from './http-fixture.ts';
 
 const PATHS = ['/api/v1/query', '/api/v1/aggregate'];
 /** What `curl -d` sends. */

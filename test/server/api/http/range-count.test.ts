@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { problemOf, startFixture } from './http-fixture.js';
+import { problemOf, startFixture } from './http-fixture.ts';
 
 test('count=true answers how many keys there are at one instant, and closes its scan', async (t) => {
   const { fetch, put, service } = await startFixture(t);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import { until } from '../../../integration/data-directory.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import { until } from '../../../integration/data-directory.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 const JSON_BODY = { 'Content-Type': 'application/json' };
 

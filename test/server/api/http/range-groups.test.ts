@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import * as fc from 'fast-check';
-import { put as write } from '../../../../sim/writing.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { put as write } from '../../../../sim/writing.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 interface Page {
   readonly items: readonly { readonly key: string; readonly value?: unknown }[];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { put as write } from '../../../../sim/writing.js';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { put as write } from '../../../../sim/writing.ts';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 interface Page {
   readonly items: { key?: string; keyBase64?: string; value?: unknown; valueBase64?: string; revision: number }[];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { ManualClock } from '../binary/harness.js';
-import { problemOf, rawExchange, startFixture } from './http-fixture.js';
+import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { ManualClock } from '../binary/harness.ts';
+import { problemOf, rawExchange, startFixture } from './http-fixture.ts';
 
 test('whoever sends too much gets 429 with the headers that say when to come again', async (t) => {
   const clock = new ManualClock();

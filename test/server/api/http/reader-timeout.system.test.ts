@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
-import { put } from '../../../../sim/writing.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import type { Timer } from '../../../../src/ports/clock.js';
-import { ask, readSlowly } from '../../../ports/http-client.js';
-import { SERVERS, type TestedServer } from '../../../ports/http-servers.js';
-import { startFixture } from './http-fixture.js';
+import { put } from '../../../../sim/writing.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import type { Timer } from '../../../../src/ports/clock.ts';
+import { ask, readSlowly } from '../../../ports/http-client.ts';
+import { SERVERS, type TestedServer } from '../../../ports/http-servers.ts';
+import { startFixture } from './http-fixture.ts';
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
 const VALUE = Buffer.from(JSON.stringify('x'.repeat(1_000_000)));

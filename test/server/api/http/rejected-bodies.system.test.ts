@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { converse } from '../../../ports/http-client.js';
-import { SERVERS } from '../../../ports/http-servers.js';
-import { startFixture } from './http-fixture.js';
+import { converse } from '../../../ports/http-client.ts';
+import { SERVERS } from '../../../ports/http-servers.ts';
+import { startFixture } from './http-fixture.ts';
 
 /** More than the buffers of the system take. */
 const BODY = 'x'.repeat(6 << 20);

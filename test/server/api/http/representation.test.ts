@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 const PREFER = { Prefer: 'return=representation' };
 

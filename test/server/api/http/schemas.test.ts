@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
-import { problemOf, startFixture, type Fixture } from './http-fixture.js';
+import { problemOf, startFixture, type Fixture } from './http-fixture.ts';
 
 const JSON_BODY = { 'Content-Type': 'application/json' };
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { RequestOptions } from 'node:http';
 import { test } from 'node:test';
-import type { Watch, WatchEvent } from '../../../../src/database/watch/watch.js';
-import { ask, readSlowly } from '../../../ports/http-client.js';
-import { SERVERS, type TestedServer } from '../../../ports/http-servers.js';
-import { put } from '../../../../sim/writing.js';
-import { startFixture, type Fixture } from './http-fixture.js';
+import type { Watch, WatchEvent } from '../../../../src/database/watch/watch.ts';
+import { ask, readSlowly } from '../../../ports/http-client.ts';
+import { SERVERS, type TestedServer } from '../../../ports/http-servers.ts';
+import { put } from '../../../../sim/writing.ts';
+import { startFixture, type Fixture } from './http-fixture.ts';
 
 const RETRY = 'retry: 1000\n\n';
 const NDJSON = { Accept: 'application/x-ndjson' };

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { converse } from '../../../ports/http-client.js';
-import { get } from '../../../ports/http-conformance.js';
-import { SERVERS } from '../../../ports/http-servers.js';
-import { startFixture } from './http-fixture.js';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { converse } from '../../../ports/http-client.ts';
+import { get } from '../../../ports/http-conformance.ts';
+import { SERVERS } from '../../../ports/http-servers.ts';
+import { startFixture } from './http-fixture.ts';
 
 const BUILT_IN = SERVERS.filter(({ kind }) => kind === 'node');
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { CairnError } from '../../../../src/base/errors.js';
+import { CairnError } from '../../../../src/base/errors.ts';
 import { test, type TestContext } from 'node:test';
-import { memoryAccess, peopledAccess, type MemoryAccess } from '../../../database/access/memory-access.js';
+import { memoryAccess, peopledAccess, type MemoryAccess } from '../../../database/access/memory-access.ts';
 import {
   AUDIENCE,
   FOREIGN_KEYS,
   foreignToken,
   ISSUER,
   strangeTokens,
-} from '../../../database/access/strange-tokens.js';
-import { send, startApi, type Api, type Call } from './every-route.js';
+} from '../../../database/access/strange-tokens.ts';
+import { send, startApi, type Api, type Call } from './every-route.ts';
 
 const FOREIGN = { issuer: ISSUER, audience: AUDIENCE, keys: () => FOREIGN_KEYS };
 const JSON_BODY = { 'Content-Type': 'application/json' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { REQUEST_WORK, TurnLimit } from '../../../../src/server/api/http/turn-limit.js';
-import { rawExchange, startFixture } from './http-fixture.js';
+import { REQUEST_WORK, TurnLimit } from '../../../../src/server/api/http/turn-limit.ts';
+import { rawExchange, startFixture } from './http-fixture.ts';
 
 test('the limit applies to the requests of one turn, and never to those of many turns', () => {
   const deferred: (() => void)[] = [];

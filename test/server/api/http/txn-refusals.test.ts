@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { keysOf } from '../../../../src/database/commands/txn.js';
-import { RecentRefusals } from '../../../../src/database/service/routing/recent-refusals.js';
-import { JsonScanner } from '../../../../src/encoding/codec/json-scan.js';
-import { parseTxn, skimWritingTxn } from '../../../../src/server/api/http/request/txn-json.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { ManualClock } from '../binary/harness.js';
-import { startFixture } from './http-fixture.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { keysOf } from '../../../../src/database/commands/txn.ts';
+import { RecentRefusals } from '../../../../src/database/service/routing/recent-refusals.ts';
+import { JsonScanner } from '../../../../src/encoding/codec/json-scan.ts';
+import { parseTxn, skimWritingTxn } from '../../../../src/server/api/http/request/txn-json.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { ManualClock } from '../binary/harness.ts';
+import { startFixture } from './http-fixture.ts';
 
 function txnText(op: string, ...keys: string[]): string {
   return JSON.stringify({ success: keys.map((key) => ({ op, key })) });

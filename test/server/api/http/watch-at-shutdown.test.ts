@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { EventReader } from './event-reader.js';
+import { SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { EventReader } from './event-reader.ts';
 
 test('watches on both ports end in order when the node shuts down, and do not hold it up', async (t) => {
   const node = await startInProcess(temporaryDirectory(t), [...SMALL, '--shutdown-timeout', '1h']);

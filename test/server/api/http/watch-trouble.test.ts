@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { Watch, WatchEvent } from '../../../../src/database/watch/watch.js';
-import { EventReader, type SentEvent } from './event-reader.js';
-import { startFixture } from './http-fixture.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { Watch, WatchEvent } from '../../../../src/database/watch/watch.ts';
+import { EventReader, type SentEvent } from './event-reader.ts';
+import { startFixture } from './http-fixture.ts';
 
 /** The events of a watch that tells some news, then fails. */
 async function eventsOf(t: TestContext, news: readonly WatchEvent[], error: Error): Promise<SentEvent[]> {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { CairnClient } from '../../../../src/client/index.js';
-import { revisionToMs } from '../../../../src/base/times.js';
-import { WatchedNode } from '../../node/watched-node.js';
-import { EventReader, type SentEvent } from './event-reader.js';
+import type { CairnClient } from '../../../../src/client/index.ts';
+import { revisionToMs } from '../../../../src/base/times.ts';
+import { WatchedNode } from '../../node/watched-node.ts';
+import { EventReader, type SentEvent } from './event-reader.ts';
 
 const node = await WatchedNode.shared();
 const port = node.running.httpPort;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
 
 test('a leader tells how far the others are behind, an unknown leader is null, a peer is connected or not reached', () => {
   const status = new MemoryService().status();

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, NODES } from '../../../integration/cluster-processes.js';
-import { afterwards, temporaryDirectory } from '../../../integration/data-directory.js';
+import { Cluster, NODES } from '../../../integration/cluster-processes.ts';
+import { afterwards, temporaryDirectory } from '../../../integration/data-directory.ts';
 
 type Headers = Readonly<Record<string, string>>;
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import test, { type TestContext } from 'node:test';
-import { startMemoryManagement } from './memory-management.js';
-import { CONSOLE } from './console-fixture.js';
+import { startMemoryManagement } from './memory-management.ts';
+import { CONSOLE } from './console-fixture.ts';
 
 interface Found {
   readonly status: number;

@@ -1,4 +1,4 @@
-import type { ConsoleFile } from '../../../../src/ports/http.js';
+import type { ConsoleFile } from '../../../../src/ports/http.ts';
 
 /** A console of two files. What is compressed differs, to show which one was sent. */
 export const CONSOLE: readonly ConsoleFile[] = ['index.html', 'main-1.js'].map((name) => ({

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { EtcdLeaseKeysJson, EtcdLeasePageJson } from '../../../../src/base/etcd-json.js';
-import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
-import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../../../src/database/etcd/leases/lease-browser.js';
-import { changes, keyspaceNode, LEASE } from '../../../cli/commands/etcd/keyspace-node.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
-import { startInProcess } from '../../../integration/node-in-process.js';
-import { enableKeyspace } from '../etcd/etcd-node.js';
-import { startMemoryManagement } from './memory-management.js';
+import type { EtcdLeaseKeysJson, EtcdLeasePageJson } from '../../../../src/base/etcd-json.ts';
+import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.ts';
+import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../../../src/database/etcd/leases/lease-browser.ts';
+import { changes, keyspaceNode, LEASE } from '../../../cli/commands/etcd/keyspace-node.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
+import { startInProcess } from '../../../integration/node-in-process.ts';
+import { enableKeyspace } from '../etcd/etcd-node.ts';
+import { startMemoryManagement } from './memory-management.ts';
 
 test('the management API lists leases in pages, and the keys of a lease up to a limit', async (t) => {
   const { api, cairn, client } = await keyspaceNode(t);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { ManagementServerOptions } from '../../../../src/server/api/management/management-server.js';
-import type { Members } from '../../../../src/server/api/management/members.js';
-import { withLeaderZone, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { zonedMap } from '../../../replication/cluster/members/zoned-maps.js';
-import { startMemoryManagement } from './memory-management.js';
+import type { ManagementServerOptions } from '../../../../src/server/api/management/management-server.ts';
+import type { Members } from '../../../../src/server/api/management/members.ts';
+import { withLeaderZone, type ClusterMap } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { zonedMap } from '../../../replication/cluster/members/zoned-maps.ts';
+import { startMemoryManagement } from './memory-management.ts';
 
 const NODES = ['a1', 'b1'];
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
-import type { NodeStatuses } from '../../../../src/base/cluster-json.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { firstMap, withNode } from '../../../../src/replication/cluster/members/cluster-map.js';
-import type { MembershipRequest } from '../../../../src/replication/cluster/members/requests.js';
-import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import type { Members } from '../../../../src/server/api/management/members.js';
-import { Metrics } from '../../../../src/server/observability/metrics.js';
-import { CONSOLE } from './console-fixture.js';
-import { startMemoryManagement } from './memory-management.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
+import type { NodeStatuses } from '../../../../src/base/cluster-json.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { firstMap, withNode } from '../../../../src/replication/cluster/members/cluster-map.ts';
+import type { MembershipRequest } from '../../../../src/replication/cluster/members/requests.ts';
+import { clusterStatus } from '../../../../src/server/api/management/cluster-status.ts';
+import type { Members } from '../../../../src/server/api/management/members.ts';
+import { Metrics } from '../../../../src/server/observability/metrics.ts';
+import { CONSOLE } from './console-fixture.ts';
+import { startMemoryManagement } from './memory-management.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
 
 interface Fixture {
   readonly service: MemoryService;

@@ -1,19 +1,19 @@
 import type { TestContext } from 'node:test';
-import type { HttpServer } from '../../../../src/server/api/http/http-server.js';
-import { Metrics } from '../../../../src/server/observability/metrics.js';
+import type { HttpServer } from '../../../../src/server/api/http/http-server.ts';
+import { Metrics } from '../../../../src/server/observability/metrics.ts';
 import {
   startManagementServer,
   type ManagementServerOptions,
-} from '../../../../src/server/api/management/management-server.js';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { etcdError } from '../../../../src/database/commands/etcd/errors.js';
-import { NodeHttp } from '../../../../src/platform/http/node-http.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
-import { NodeRandom } from '../../../../src/platform/node-random.js';
-import { memoryAccess } from '../../../database/access/memory-access.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
-import { memoryIndexes } from '../http/memory-indexes.js';
-import { memorySchemas } from '../http/memory-schemas.js';
+} from '../../../../src/server/api/management/management-server.ts';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { etcdError } from '../../../../src/database/commands/etcd/errors.ts';
+import { NodeHttp } from '../../../../src/platform/http/node-http.ts';
+import { NodeClock } from '../../../../src/platform/node-clock.ts';
+import { NodeRandom } from '../../../../src/platform/node-random.ts';
+import { memoryAccess } from '../../../database/access/memory-access.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
+import { memoryIndexes } from '../http/memory-indexes.ts';
+import { memorySchemas } from '../http/memory-schemas.ts';
 
 /** A management port over an in-memory service, closed when the test ends. */
 export async function startMemoryManagement(

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { clusterStatus, withEncryptionOfAll } from '../../../../src/server/api/management/cluster-status.js';
-import { WITHOUT_KEYS } from '../../../../src/server/api/management/encryption-progress.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { MemoryService } from '../../../database/service/memory-service.js';
+import { clusterStatus, withEncryptionOfAll } from '../../../../src/server/api/management/cluster-status.ts';
+import { WITHOUT_KEYS } from '../../../../src/server/api/management/encryption-progress.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { MemoryService } from '../../../database/service/memory-service.ts';
 
 test('only connected nodes with keys are asked for their encryption, and a silent one gets none', async () => {
   const own = { ...new MemoryService().status(), encryption: WITHOUT_KEYS };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { NodeHttp } from '../../../../src/platform/http/node-http.js';
-import type { Http } from '../../../../src/ports/http.js';
-import { memoryAccess } from '../../../database/access/memory-access.js';
-import { startFixture } from '../http/http-fixture.js';
-import { startMemoryManagement } from './memory-management.js';
+import { NodeHttp } from '../../../../src/platform/http/node-http.ts';
+import type { Http } from '../../../../src/ports/http.ts';
+import { memoryAccess } from '../../../database/access/memory-access.ts';
+import { startFixture } from '../http/http-fixture.ts';
+import { startMemoryManagement } from './memory-management.ts';
 
 interface Api {
   readonly port: number;

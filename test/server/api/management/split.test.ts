@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { ClusterStatus } from '../../../../src/base/cluster-json.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { SplitRequest } from '../../../../src/database/splits/requests.js';
-import type { ManagementServerOptions } from '../../../../src/server/api/management/management-server.js';
-import { peopledAccess } from '../../../database/access/memory-access.js';
-import { startMemoryManagement } from './memory-management.js';
+import type { ClusterStatus } from '../../../../src/base/cluster-json.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { SplitRequest } from '../../../../src/database/splits/requests.ts';
+import type { ManagementServerOptions } from '../../../../src/server/api/management/management-server.ts';
+import { peopledAccess } from '../../../database/access/memory-access.ts';
+import { startMemoryManagement } from './memory-management.ts';
 
 const STATUS = { partitions: 4, automatic: true, split: null };
 

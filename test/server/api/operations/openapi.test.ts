@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { Schema } from '../../../../src/server/api/operations/openapi-parts.js';
-import { withExplicitTypes } from '../../../../src/server/api/operations/openapi-types.js';
-import { servedOpenApi } from '../../../../src/server/api/operations/openapi.js';
+import type { Schema } from '../../../../src/server/api/operations/openapi-parts.ts';
+import { withExplicitTypes } from '../../../../src/server/api/operations/openapi-types.ts';
+import { servedOpenApi } from '../../../../src/server/api/operations/openapi.ts';
 
 function* partsOf(value: unknown, path = ''): Generator<[path: string, part: Schema]> {
   if (typeof value !== 'object' || value === null) return;

@@ -1,19 +1,19 @@
-import { writeUint32 } from '../../../../src/base/bytes.js';
-import { revisionAtMs } from '../../../../src/base/times.js';
-import { replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
-import { TableWriter } from '../../../../src/storage/engine/jobs/table-writer.js';
-import { Manifest } from '../../../../src/storage/engine/manifest/manifest.js';
-import { tableName } from '../../../../src/storage/engine/tree/table-name.js';
-import { segmentPath } from '../../../../src/storage/log/file-names.js';
-import * as log from '../../../../src/storage/log/format.js';
-import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
-import { makeRowKey } from '../../../../src/storage/lsm/row-key.js';
-import { emptyGroupState, type AddedTable } from '../../../../src/storage/lsm/version/version-edit.js';
-import { applyEdit, EMPTY_VERSION } from '../../../../src/storage/lsm/version/version.js';
-import type { SyncDisk } from '../../../../src/ports/disk.js';
-import { makeDirectoryDurablySync, writeNewFileSync } from '../../../../src/ports/file-io.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import type { SimMachine } from '../../../../sim/sim-machine.js';
+import { writeUint32 } from '../../../../src/base/bytes.ts';
+import { revisionAtMs } from '../../../../src/base/times.ts';
+import { replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.ts';
+import { TableWriter } from '../../../../src/storage/engine/jobs/table-writer.ts';
+import { Manifest } from '../../../../src/storage/engine/manifest/manifest.ts';
+import { tableName } from '../../../../src/storage/engine/tree/table-name.ts';
+import { segmentPath } from '../../../../src/storage/log/file-names.ts';
+import * as log from '../../../../src/storage/log/format.ts';
+import { recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
+import { makeRowKey } from '../../../../src/storage/lsm/row-key.ts';
+import { emptyGroupState, type AddedTable } from '../../../../src/storage/lsm/version/version-edit.ts';
+import { applyEdit, EMPTY_VERSION } from '../../../../src/storage/lsm/version/version.ts';
+import type { SyncDisk } from '../../../../src/ports/disk.ts';
+import { makeDirectoryDurablySync, writeNewFileSync } from '../../../../src/ports/file-io.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import type { SimMachine } from '../../../../sim/sim-machine.ts';
 
 // A small data directory of format 1, with all that an upgrade must carry over. Blocks, records and the
 // manifest are framed as in format 2, so those encoders are shared. `npm run test:upgrade` has the real release.

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { encodeCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
-import { runCli } from '../../../cli/run-cli.js';
-import { temporaryDirectory } from '../../../integration/data-directory.js';
+import { encodeCheckedJson } from '../../../../src/encoding/codec/checked-json.ts';
+import { runCli } from '../../../cli/run-cli.ts';
+import { temporaryDirectory } from '../../../integration/data-directory.ts';
 
 /** Its first start has not ended, so the identity is all that it has. */
 function directoryWith(t: TestContext, fields: object): string {

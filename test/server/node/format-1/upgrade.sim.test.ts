@@ -1,27 +1,27 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { SILENT_LOGGER, type Logger } from '../../../../src/base/logger.js';
-import { MUTATIONS, plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import { readCheckedJson, replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
-import { Manifest } from '../../../../src/storage/engine/manifest/manifest.js';
-import { segmentPath } from '../../../../src/storage/log/file-names.js';
-import { ITEM_ENTRY, ITEM_HEADER_BYTES, writeItemHeader } from '../../../../src/storage/log/format.js';
-import { recoverSegments } from '../../../../src/storage/log/recovery.js';
-import { recordPayloadStart, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
-import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import type { NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.js';
-import { LOWEST_VERSION } from '../../../../src/base/versions.js';
-import { logFiles } from '../../../../src/server/node/format-1/prepare.js';
-import { isOfFormat1, upgradeFormat1 } from '../../../../src/server/node/format-1/upgrade.js';
-import type { Node } from '../../../../src/server/node/node.js';
-import { readFileSync } from '../../../../src/ports/file-io.js';
-import { readExpiryKey } from '../../../../src/database/commands/expiry-rows.js';
-import { PowerLoss } from '../../../../sim/ports/power-loss.js';
-import { isMutation } from '../../../../sim/ports/sim-disk.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { SimNode } from '../sim-node.js';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { SILENT_LOGGER, type Logger } from '../../../../src/base/logger.ts';
+import { MUTATIONS, plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { readCheckedJson, replaceCheckedJson } from '../../../../src/encoding/codec/checked-json.ts';
+import { Manifest } from '../../../../src/storage/engine/manifest/manifest.ts';
+import { segmentPath } from '../../../../src/storage/log/file-names.ts';
+import { ITEM_ENTRY, ITEM_HEADER_BYTES, writeItemHeader } from '../../../../src/storage/log/format.ts';
+import { recoverSegments } from '../../../../src/storage/log/recovery.ts';
+import { recordPayloadStart, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
+import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import type { NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.ts';
+import { LOWEST_VERSION } from '../../../../src/base/versions.ts';
+import { logFiles } from '../../../../src/server/node/format-1/prepare.ts';
+import { isOfFormat1, upgradeFormat1 } from '../../../../src/server/node/format-1/upgrade.ts';
+import type { Node } from '../../../../src/server/node/node.ts';
+import { readFileSync } from '../../../../src/ports/file-io.ts';
+import { readExpiryKey } from '../../../../src/database/commands/expiry-rows.ts';
+import { PowerLoss } from '../../../../sim/ports/power-loss.ts';
+import { isMutation } from '../../../../sim/ports/sim-disk.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { SimNode } from '../sim-node.ts';
 import {
   oldRow,
   PARTITIONS,
@@ -31,7 +31,7 @@ import {
   writeOldDirectory,
   writeSegment,
   type OldDirectory,
-} from './old-directory.js';
+} from './old-directory.ts';
 
 const ALONE = ['n1'];
 const CLUSTER = ['n1', 'n2', 'n3'];

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { DiskError } from '../../../../src/ports/disk.js';
-import { readFileSync, writeNewFileSync } from '../../../../src/ports/file-io.js';
-import type { NodeOptions } from '../../../../src/server/node/node-options.js';
-import { SimNode } from '../sim-node.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { DiskError } from '../../../../src/ports/disk.ts';
+import { readFileSync, writeNewFileSync } from '../../../../src/ports/file-io.ts';
+import type { NodeOptions } from '../../../../src/server/node/node-options.ts';
+import { SimNode } from '../sim-node.ts';
 
 const KEYS = ['after', 'flushed', 'logged'];
 

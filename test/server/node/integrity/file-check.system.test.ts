@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { existsSync, renameSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { afterwards, put, SMALL, temporaryDirectory, until, valueOf } from '../../../integration/data-directory.js';
-import { call, keepAliveAgent } from '../../../integration/http-call.js';
-import { startServer } from '../../../integration/server-process.js';
+import { afterwards, put, SMALL, temporaryDirectory, until, valueOf } from '../../../integration/data-directory.ts';
+import { call, keepAliveAgent } from '../../../integration/http-call.ts';
+import { startServer } from '../../../integration/server-process.ts';
 
 test('rule lost-files-stop-writes: a node creates its empty folder of tables again, and takes writes', async (t) => {
   const directory = temporaryDirectory(t);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SimDisk } from '../../../../sim/ports/sim-disk.js';
-import { Prng } from '../../../../sim/prng.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { readFileSync } from '../../../../src/ports/file-io.js';
-import type { NodeOptions } from '../../../../src/server/node/node-options.js';
-import { nodesOf, split, started } from '../../../database/splits/splitting.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { SimNode } from '../sim-node.js';
+import type { SimDisk } from '../../../../sim/ports/sim-disk.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { readFileSync } from '../../../../src/ports/file-io.ts';
+import type { NodeOptions } from '../../../../src/server/node/node-options.ts';
+import { nodesOf, split, started } from '../../../database/splits/splitting.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { SimNode } from '../sim-node.ts';
 
 const pathOf = (disk: SimDisk, name: string): string => disk.paths().find((path) => path.includes(`/${name}`))!;
 const check = async (sim: SimNode): Promise<boolean[]> =>

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import { writeNewFileSync } from '../../../../src/ports/file-io.js';
-import { Scrub, type ScrubOptions } from '../../../../src/server/node/integrity/scrub.js';
-import { SimNode } from '../sim-node.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import { writeNewFileSync } from '../../../../src/ports/file-io.ts';
+import { Scrub, type ScrubOptions } from '../../../../src/server/node/integrity/scrub.ts';
+import { SimNode } from '../sim-node.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const TABLE_BYTES = 64_000_000;

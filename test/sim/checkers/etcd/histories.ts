@@ -1,13 +1,13 @@
 // Builds small histories of the etcd keyspace for the tests of its checkers.
 
-import type { Call, Item, Outcome, Put, Request, Result } from '../../../../sim/checkers/etcd/calls.js';
-import { LeaseDeadlines } from '../../../../sim/checkers/etcd/leases.js';
-import { checkResponses } from '../../../../sim/checkers/etcd/responses.js';
-import { Timeline, type CommittedEntry } from '../../../../sim/checkers/etcd/timeline.js';
-import { checkWrites } from '../../../../sim/checkers/etcd/writes.js';
-import type { Row } from '../../../../sim/checkers/queries/written-entries.js';
-import { NO_ETCD_FIELDS, type EtcdFields } from '../../../../src/storage/lsm/record.js';
-import { USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import type { Call, Item, Outcome, Put, Request, Result } from '../../../../sim/checkers/etcd/calls.ts';
+import { LeaseDeadlines } from '../../../../sim/checkers/etcd/leases.ts';
+import { checkResponses } from '../../../../sim/checkers/etcd/responses.ts';
+import { Timeline, type CommittedEntry } from '../../../../sim/checkers/etcd/timeline.ts';
+import { checkWrites } from '../../../../sim/checkers/etcd/writes.ts';
+import type { Row } from '../../../../sim/checkers/queries/written-entries.ts';
+import { NO_ETCD_FIELDS, type EtcdFields } from '../../../../src/storage/lsm/record.ts';
+import { USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
 
 type EntryRow = Omit<Row, 'revision'>;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CommittedEntry } from '../../../../sim/checkers/etcd/timeline.js';
-import { ATTACHMENTS } from '../../../../src/storage/lsm/row-key.js';
-import { call, check, created, entry, put, response, row, rowOf } from './histories.js';
+import type { CommittedEntry } from '../../../../sim/checkers/etcd/timeline.ts';
+import { ATTACHMENTS } from '../../../../src/storage/lsm/row-key.ts';
+import { call, check, created, entry, put, response, row, rowOf } from './histories.ts';
 
 const EARLY = { rule: 'leases-last-their-ttl' };
 const TOGETHER = { rule: 'keys-end-with-their-lease' };

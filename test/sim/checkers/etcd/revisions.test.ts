@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Call, Request } from '../../../../sim/checkers/etcd/calls.js';
-import { Timeline } from '../../../../sim/checkers/etcd/timeline.js';
-import { call, check, created, ENABLED, entry, put, response, row, rowOf } from './histories.js';
+import type { Call, Request } from '../../../../sim/checkers/etcd/calls.ts';
+import { Timeline } from '../../../../sim/checkers/etcd/timeline.ts';
+import { call, check, created, ENABLED, entry, put, response, row, rowOf } from './histories.ts';
 
 const ONE_REVISION = { rule: 'etcd-one-revision-per-write' };
 const MATCHES = { rule: 'etcd-responses-match-their-revision' };

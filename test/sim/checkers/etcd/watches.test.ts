@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { KeyEvent } from '../../../../sim/checkers/etcd/calls.js';
-import { Timeline } from '../../../../sim/checkers/etcd/timeline.js';
-import { checkWatch, type WatchMessage } from '../../../../sim/checkers/etcd/watches.js';
-import { created, ENABLED, entry, rowOf } from './histories.js';
+import type { KeyEvent } from '../../../../sim/checkers/etcd/calls.ts';
+import { Timeline } from '../../../../sim/checkers/etcd/timeline.ts';
+import { checkWatch, type WatchMessage } from '../../../../sim/checkers/etcd/watches.ts';
+import { created, ENABLED, entry, rowOf } from './histories.ts';
 
 const A: KeyEvent = { kind: 'put', item: created('a', 20), previous: null };
 const B: KeyEvent = { kind: 'put', item: created('b', 20), previous: null };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FedChange, FeedRun } from '../../../../sim/checkers/feeds.js';
-import { RowHistory } from '../../../../sim/checkers/queries/row-history.js';
-import { findInFeedFolder, findInFeedRun, findInRestore } from '../../../../sim/checkers/mirrors/deliveries.js';
+import type { FedChange, FeedRun } from '../../../../sim/checkers/feeds.ts';
+import { RowHistory } from '../../../../sim/checkers/queries/row-history.ts';
+import { findInFeedFolder, findInFeedRun, findInRestore } from '../../../../sim/checkers/mirrors/deliveries.ts';
 
 const RED = { kind: 'put', key: 'x', revision: 10, value: '{"color":"red"}', expiresAtMs: 0 } as const;
 const BLUE = { ...RED, revision: 20, value: '{"color":"blue"}' };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RowHistory } from '../../../../sim/checkers/queries/row-history.js';
-import type { Branch, Standpoint } from '../../../../sim/checkers/mirrors/branches.js';
-import { MirrorChecker, type Call, type Read } from '../../../../sim/checkers/mirrors/mirrors.js';
-import type { Item, KeyEvent } from '../../../../sim/checkers/mirrors/source-history.js';
+import { RowHistory } from '../../../../sim/checkers/queries/row-history.ts';
+import type { Branch, Standpoint } from '../../../../sim/checkers/mirrors/branches.ts';
+import { MirrorChecker, type Call, type Read } from '../../../../sim/checkers/mirrors/mirrors.ts';
+import type { Item, KeyEvent } from '../../../../sim/checkers/mirrors/source-history.ts';
 
 const X10: Item = { key: 'x', revision: 10, value: '1' };
 const X20: Item = { key: 'x', revision: 20, value: '2' };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
-import { USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { checkAgainstModel, checkAgainstScan, type Answer } from '../../../../sim/checkers/queries/answers.js';
-import { checkRealTime, checkWritesKept } from '../../../../sim/checkers/queries/real-time.js';
-import { RowHistory } from '../../../../sim/checkers/queries/row-history.js';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.ts';
+import { USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { checkAgainstModel, checkAgainstScan, type Answer } from '../../../../sim/checkers/queries/answers.ts';
+import { checkRealTime, checkWritesKept } from '../../../../sim/checkers/queries/real-time.ts';
+import { RowHistory } from '../../../../sim/checkers/queries/row-history.ts';
 
 /** At 25, a, b and c match `OPEN`. */
 const VALUES = new RowHistory();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkConversion } from '../../../../sim/checkers/queries/conversion.js';
-import type { StoredSet } from '../../../../sim/checkers/queries/index-rows.js';
-import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
+import { checkConversion } from '../../../../sim/checkers/queries/conversion.ts';
+import type { StoredSet } from '../../../../sim/checkers/queries/index-rows.ts';
+import { REVISIONS_PER_MS } from '../../../../src/base/times.ts';
 
 const WINDOW_MS = 1000;
 const ENDS_AT = 30 + WINDOW_MS * REVISIONS_PER_MS;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { IndexRowChecker } from '../../../../sim/checkers/queries/index-rows.js';
-import type { WrittenEntry } from '../../../../sim/checkers/queries/written-entries.js';
-import { progressKey } from '../../../../src/database/index-catalog/index-progress.js';
-import { ADOPTED } from '../../../../src/database/schemas/schema-cache.js';
-import type { SchemaSet } from '../../../../src/database/schemas/schema-set.js';
-import { CLUSTER_DATA, INDEXES, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { IndexRowChecker } from '../../../../sim/checkers/queries/index-rows.ts';
+import type { WrittenEntry } from '../../../../sim/checkers/queries/written-entries.ts';
+import { progressKey } from '../../../../src/database/index-catalog/index-progress.ts';
+import { ADOPTED } from '../../../../src/database/schemas/schema-cache.ts';
+import type { SchemaSet } from '../../../../src/database/schemas/schema-set.ts';
+import { CLUSTER_DATA, INDEXES, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
 
 const [ADOPTION, COMMIT, READY, RESOLVE] = [10, 20, 30, 40];
 

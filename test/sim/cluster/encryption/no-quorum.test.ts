@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { MARK } from '../../../../sim/checkers/encrypted-disks.js';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { MARK } from '../../../../sim/checkers/encrypted-disks.ts';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.ts';
 
 test('Rule no-plain-byte-stays: an idle node without a quorum ends its rotation, and keeps the entries that wait for one', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });

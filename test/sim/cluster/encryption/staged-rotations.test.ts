@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { MARK } from '../../../../sim/checkers/encrypted-disks.js';
-import type { Reached } from '../../../../sim/cluster/reached.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';
-import type { FirstKey } from '../../../../sim/cluster/encryption/key-files.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { MARK } from '../../../../sim/checkers/encrypted-disks.ts';
+import type { Reached } from '../../../../sim/cluster/reached.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.ts';
+import type { FirstKey } from '../../../../sim/cluster/encryption/key-files.ts';
 
 const SEED = 1;
 const INTERVAL_MS = 20;

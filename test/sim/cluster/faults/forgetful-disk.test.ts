@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ClientHistory } from '../../../../sim/cluster/client-history.js';
-import { areLevel } from '../../../../sim/cluster/same-state.js';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { loseTail, setDiskBack } from '../../../../sim/cluster/faults/forgetful-disk.js';
-import { Promises } from '../../../../sim/cluster/faults/promises.js';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ClientHistory } from '../../../../sim/cluster/client-history.ts';
+import { areLevel } from '../../../../sim/cluster/same-state.ts';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { loseTail, setDiskBack } from '../../../../sim/cluster/faults/forgetful-disk.ts';
+import { Promises } from '../../../../sim/cluster/faults/promises.ts';
 
 const FAULTS = [
   ['a log that loses its tail', loseTail, 'logs that lost their tail'],

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ADMINISTRATOR } from '../../../../sim/cluster/sim-cluster.js';
-import { FEED_TUNING } from '../../../../sim/cluster/feeds/feed-world.js';
-import { StagedFeeds } from './staged-feeds.js';
+import { ADMINISTRATOR } from '../../../../sim/cluster/sim-cluster.ts';
+import { FEED_TUNING } from '../../../../sim/cluster/feeds/feed-world.ts';
+import { StagedFeeds } from './staged-feeds.ts';
 
 type Story = (stage: StagedFeeds) => Promise<void>;
 

@@ -1,12 +1,12 @@
-import type { Host } from '../../../../sim/cluster/host.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ClientHistory } from '../../../../sim/cluster/client-history.js';
-import { ClientOracle } from '../../../../sim/cluster/features/client-oracle.js';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import type { CallKind } from '../../../../sim/cluster/swarm.js';
-import { Workload } from '../../../../sim/cluster/workload.js';
-import { FeedWorld } from '../../../../sim/cluster/feeds/feed-world.js';
-import type { FeedShape, OperatedFeed } from '../../../../sim/cluster/feeds/operated-feed.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ClientHistory } from '../../../../sim/cluster/client-history.ts';
+import { ClientOracle } from '../../../../sim/cluster/features/client-oracle.ts';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import type { CallKind } from '../../../../sim/cluster/swarm.ts';
+import { Workload } from '../../../../sim/cluster/workload.ts';
+import { FeedWorld } from '../../../../sim/cluster/feeds/feed-world.ts';
+import type { FeedShape, OperatedFeed } from '../../../../sim/cluster/feeds/operated-feed.ts';
 
 const SEED = 1;
 const CALLS = new Map<CallKind, number>([

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
-import { stageOf, type Stage } from '../../../../sim/cluster/queries/conversion-stages.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
-import { MirrorBuildStep } from '../../../../src/database/indexes/mirror-build.js';
-import { hold, reset } from '../../../database/indexes/index-world.js';
-import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
-import { keysOf, query } from '../../../database/queries/query-world.js';
-import { DAY_MS, PAIR } from './promotion-stories.js';
+import { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
+import { stageOf, type Stage } from '../../../../sim/cluster/queries/conversion-stages.ts';
+import { FEATURE_VERSIONS } from '../../../../src/base/versions.ts';
+import { MirrorBuildStep } from '../../../../src/database/indexes/mirror-build.ts';
+import { hold, reset } from '../../../database/indexes/index-world.ts';
+import { neededRows, storedRows } from '../../../database/indexes/stored-rows.ts';
+import { keysOf, query } from '../../../database/queries/query-world.ts';
+import { DAY_MS, PAIR } from './promotion-stories.ts';
 
 afterEach(reset);
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { MirrorWorld, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { ALL_ETCD_KEYS, userKeyOf } from '../../../../src/database/commands/etcd/layout.js';
-import { systemKey } from '../../../../src/database/commands/key.js';
-import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.js';
-import { recordEtcdFields } from '../../../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { changes, complete, LEASE, LIST, listed } from '../../../cli/commands/etcd/keyspace-node.js';
-import { ALL, WatchClient } from '../../../database/etcd/watch/watch-world.js';
+import { MirrorWorld, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { ALL_ETCD_KEYS, userKeyOf } from '../../../../src/database/commands/etcd/layout.ts';
+import { systemKey } from '../../../../src/database/commands/key.ts';
+import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../../src/encoding/codec/etcd-messages.ts';
+import { recordEtcdFields } from '../../../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { changes, complete, LEASE, LIST, listed } from '../../../cli/commands/etcd/keyspace-node.ts';
+import { ALL, WatchClient } from '../../../database/etcd/watch/watch-world.ts';
 
 function write(world: MirrorWorld, each: EtcdWrite, site = world.source): Promise<EtcdResult> {
   return world.run(site.node.etcd.kv(null).write(each));

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { Setting, type Versioned } from '../../../../src/replication/cluster/settings.js';
-import { RowList } from '../../../../src/streams/mirror/row-list.js';
-import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.js';
-import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { PAIR, promoting, stateOf, valuesAt } from './promotion-stories.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { Setting, type Versioned } from '../../../../src/replication/cluster/settings.ts';
+import { RowList } from '../../../../src/streams/mirror/row-list.ts';
+import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.ts';
+import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { PAIR, promoting, stateOf, valuesAt } from './promotion-stories.ts';
 
 afterEach(() => mock.restoreAll());
 

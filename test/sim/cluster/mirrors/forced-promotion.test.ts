@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { isoTime, revisionToMs } from '../../../../src/base/times.js';
-import { RowList } from '../../../../src/streams/mirror/row-list.js';
-import { rangeOf } from '../../../../sim/cluster/mirrors/clients.js';
-import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { assertRefused, PAIR, promotedByItself, promoting, stateOf, thirdSite, valuesAt } from './promotion-stories.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { isoTime, revisionToMs } from '../../../../src/base/times.ts';
+import { RowList } from '../../../../src/streams/mirror/row-list.ts';
+import { rangeOf } from '../../../../sim/cluster/mirrors/clients.ts';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { assertRefused, PAIR, promotedByItself, promoting, stateOf, thirdSite, valuesAt } from './promotion-stories.ts';
 
 const KEYS = ['a/changed', 'a/deleted', 'a/new'];
 const DIVERGES = { catchesUp: false };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Promises } from '../../../../sim/cluster/faults/promises.js';
-import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { PAIR } from './promotion-stories.js';
+import { Promises } from '../../../../sim/cluster/faults/promises.ts';
+import { staged } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { PAIR } from './promotion-stories.ts';
 
 test('Rule planned-promotion-loses-nothing: a node whose disk has lost the fence does not serve as a source', () =>
   staged({ ...PAIR, sourceNodes: 3, sourcePartitions: 1 }, async (world) => {

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.js';
-import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { assertRefused, PAIR, promoting, stateOf, thirdSite } from './promotion-stories.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.ts';
+import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { assertRefused, PAIR, promoting, stateOf, thirdSite } from './promotion-stories.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 const DIVERGES = { catchesUp: false };
 const INVITES_FORCE = /--force` works without the source/;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { PAIR, valuesAt } from './promotion-stories.js';
+import { staged } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { PAIR, valuesAt } from './promotion-stories.ts';
 
 test('Rule full-disks-can-be-emptied: a full standby stores deletions but no put, and can be promoted', (t) =>
   staged(

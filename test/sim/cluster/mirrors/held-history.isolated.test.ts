@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { assertRefused, PAIR, stateOf } from './promotion-stories.js';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { assertRefused, PAIR, stateOf } from './promotion-stories.ts';
 
 const SHORT = { ...PAIR, historyWindowMs: 1000 };
 

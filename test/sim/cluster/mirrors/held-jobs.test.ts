@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SinkError, type Sinks } from '../../../../src/ports/sink.js';
-import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
-import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
-import { staged, type MirrorWorld, type Story, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { DAY_MS, PAIR, stateOf } from './promotion-stories.js';
+import { SinkError, type Sinks } from '../../../../src/ports/sink.ts';
+import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.ts';
+import { MemoryTarget } from '../../../../sim/ports/memory-target.ts';
+import { staged, type MirrorWorld, type Story, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { DAY_MS, PAIR, stateOf } from './promotion-stories.ts';
 
 const STALE = { consistency: 'stale' } as const;
 

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { put } from '../../../../sim/writing.js';
-import { PAIR, stateOf } from './promotion-stories.js';
+import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { put } from '../../../../sim/writing.ts';
+import { PAIR, stateOf } from './promotion-stories.ts';
 
 const DIVERGES = { catchesUp: false };
 

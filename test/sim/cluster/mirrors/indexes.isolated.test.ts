@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { BuildStep } from '../../../../src/database/indexes/index-steps.js';
-import { MirrorBuildStep, MirrorPage } from '../../../../src/database/indexes/mirror-build.js';
-import { hold, reset } from '../../../database/indexes/index-world.js';
-import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
-import { COLORS } from '../../../../sim/cluster/mirrors/clients.js';
-import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { BuildStep } from '../../../../src/database/indexes/index-steps.ts';
+import { MirrorBuildStep, MirrorPage } from '../../../../src/database/indexes/mirror-build.ts';
+import { hold, reset } from '../../../database/indexes/index-world.ts';
+import { neededRows, storedRows } from '../../../database/indexes/stored-rows.ts';
+import { COLORS } from '../../../../sim/cluster/mirrors/clients.ts';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 afterEach(reset);
 

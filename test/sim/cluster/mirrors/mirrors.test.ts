@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { META_GROUP } from '../../../../src/replication/groups/group-ids.js';
-import type { RaftTransport } from '../../../../src/replication/groups/host/raft-transport.js';
-import type { RunResult } from '../../../../sim/cluster/run.js';
-import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { runMirrors } from '../../../../sim/cluster/mirrors/run-mirrors.js';
-import { Watcher } from '../../../../sim/cluster/mirrors/watcher.js';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { META_GROUP } from '../../../../src/replication/groups/group-ids.ts';
+import type { RaftTransport } from '../../../../src/replication/groups/host/raft-transport.ts';
+import type { RunResult } from '../../../../sim/cluster/run.ts';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { runMirrors } from '../../../../sim/cluster/mirrors/run-mirrors.ts';
+import { Watcher } from '../../../../sim/cluster/mirrors/watcher.ts';
 
 const DAY_MS = 86_400_000;
 const STALE = { consistency: 'stale' } as const;

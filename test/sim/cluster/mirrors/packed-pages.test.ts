@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { staged, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
 
 /** Each row has a page of its own, and there are more rows than the standby has credits. */
 const SHAPE = { kind: 'standby', hasSourcePartitions: true, tuning: { mirror: { pageBytes: 1 } } } as const;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { ALL_KEYS } from '../../../../src/base/key-ranges.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
-import { RowList } from '../../../../src/streams/mirror/row-list.js';
-import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.js';
-import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { assertRefused, DAY_MS, PAIR, promotedByItself, promoting, stateOf, thirdSite } from './promotion-stories.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { ALL_KEYS } from '../../../../src/base/key-ranges.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.ts';
+import { RowList } from '../../../../src/streams/mirror/row-list.ts';
+import { FENCE_OUTCOMES } from '../../../../src/streams/mirror/standby/fence-calls.ts';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { assertRefused, DAY_MS, PAIR, promotedByItself, promoting, stateOf, thirdSite } from './promotion-stories.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 const ACCOUNTS = ['a/1', 'a/2', 'a/3', 'a/4', 'a/5', 'a/6'];
 

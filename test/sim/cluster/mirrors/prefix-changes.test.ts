@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
-import { COLORS, rangeOf } from '../../../../sim/cluster/mirrors/clients.js';
-import { ALL_PREFIXES, staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { DAY_MS, stateOf } from './promotion-stories.js';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { neededRows, storedRows } from '../../../database/indexes/stored-rows.ts';
+import { COLORS, rangeOf } from '../../../../sim/cluster/mirrors/clients.ts';
+import { ALL_PREFIXES, staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { DAY_MS, stateOf } from './promotion-stories.ts';
 
 const STALE = { consistency: 'stale' } as const;
 /** A copy of two prefixes has more pages than credits, so it is stored in parts. */

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { MirrorBuildStep } from '../../../../src/database/indexes/mirror-build.js';
-import { hold, reset } from '../../../database/indexes/index-world.js';
-import { neededRows, storedRows } from '../../../database/indexes/stored-rows.js';
-import { COLORS, rangeOf, textOf } from '../../../../sim/cluster/mirrors/clients.js';
-import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { DAY_MS, PAIR, stateOf, valuesAt } from './promotion-stories.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { MirrorBuildStep } from '../../../../src/database/indexes/mirror-build.ts';
+import { hold, reset } from '../../../database/indexes/index-world.ts';
+import { neededRows, storedRows } from '../../../database/indexes/stored-rows.ts';
+import { COLORS, rangeOf, textOf } from '../../../../sim/cluster/mirrors/clients.ts';
+import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { DAY_MS, PAIR, stateOf, valuesAt } from './promotion-stories.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 afterEach(reset);
 

@@ -1,11 +1,11 @@
 // What the tests of promotions share: a third site, the stored stages, and calls that a crash may cut off.
 
 import assert from 'node:assert/strict';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { PromotionJson } from '../../../../src/base/promotion-json.js';
-import type { MirrorState } from '../../../../src/streams/mirror/state.js';
-import type { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { PromotionJson } from '../../../../src/base/promotion-json.ts';
+import type { MirrorState } from '../../../../src/streams/mirror/state.ts';
+import type { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 export const PAIR = { kind: 'standby' } as const;
 export const DAY_MS = 86_400_000;

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { masterKey, NO_KEYS } from '../../../../src/encoding/codec/encryption-keys.js';
-import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { PAIR, stateOf, thirdSite } from './promotion-stories.js';
-import { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { masterKey, NO_KEYS } from '../../../../src/encoding/codec/encryption-keys.ts';
+import { staged, type MirrorWorld, type Story } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { PAIR, stateOf, thirdSite } from './promotion-stories.ts';
+import { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 const STALE = { consistency: 'stale' } as const;
 

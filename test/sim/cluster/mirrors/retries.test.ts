@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { keyed, named, putOf, putOperation, write } from '../../../../sim/writing.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import type { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
-import type { WriteTarget } from '../../../../sim/writing.js';
-import type { Answer, Command } from '../../../../src/database/commands/command.js';
-import { assertRefused, PAIR, stateOf } from './promotion-stories.js';
+import { staged } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { keyed, named, putOf, putOperation, write } from '../../../../sim/writing.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import type { MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
+import type { WriteTarget } from '../../../../sim/writing.ts';
+import type { Answer, Command } from '../../../../src/database/commands/command.ts';
+import { assertRefused, PAIR, stateOf } from './promotion-stories.ts';
 
 type Name = (target: WriteTarget, repeated: boolean) => WriteTarget;
 type CommandFor = (partitions: number) => Command;

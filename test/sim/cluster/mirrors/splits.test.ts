@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import type { Site } from '../../../../sim/cluster/mirrors/site.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { plainPut } from '../../../../src/database/commands/put.js';
-import { LATEST_READ } from '../../../../src/server/api/binary/requests.js';
-import { valuesAt } from './promotion-stories.js';
+import { staged, type MirrorWorld } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import type { Site } from '../../../../sim/cluster/mirrors/site.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { plainPut } from '../../../../src/database/commands/put.ts';
+import { LATEST_READ } from '../../../../src/server/api/binary/requests.ts';
+import { valuesAt } from './promotion-stories.ts';
 
 /** A mirror closes a connection that is silent for 5 seconds. */
 const LONG_SWITCH_MS = 7000;

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HIGHEST_VERSION } from '../../../../src/base/versions.js';
-import { REVISIONS_PER_MS } from '../../../../src/base/times.js';
-import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { assertRefused, DAY_MS, PAIR, stateOf } from './promotion-stories.js';
+import { HIGHEST_VERSION } from '../../../../src/base/versions.ts';
+import { REVISIONS_PER_MS } from '../../../../src/base/times.ts';
+import { staged } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { assertRefused, DAY_MS, PAIR, stateOf } from './promotion-stories.ts';
 
 test('a beat with a revision that the source has not reached is refused or lowered, and does not stick', () =>
   staged(PAIR, async (world) => {

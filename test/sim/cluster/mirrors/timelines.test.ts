@@ -2,16 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { BinaryClient } from '../../../../src/client/client.js';
-import type { HistoryGoneError } from '../../../../src/client/errors.js';
-import type { ClientOptions } from '../../../../src/client/options.js';
-import { MAX_TIMELINES, Timelines } from '../../../../src/replication/cluster/timelines.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { StagedWatch } from '../staged-watch.js';
-import { MirrorWorld, staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
-import { PAIR, thirdSite } from './promotion-stories.js';
-import { Site } from '../../../../sim/cluster/mirrors/site.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { BinaryClient } from '../../../../src/client/client.ts';
+import type { HistoryGoneError } from '../../../../src/client/errors.ts';
+import type { ClientOptions } from '../../../../src/client/options.ts';
+import { MAX_TIMELINES, Timelines } from '../../../../src/replication/cluster/timelines.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { StagedWatch } from '../staged-watch.ts';
+import { MirrorWorld, staged } from '../../../../sim/cluster/mirrors/mirror-world.ts';
+import { PAIR, thirdSite } from './promotion-stories.ts';
+import { Site } from '../../../../sim/cluster/mirrors/site.ts';
 
 let programs = 0;
 

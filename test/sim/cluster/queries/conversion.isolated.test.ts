@@ -1,15 +1,15 @@
 import { test } from 'node:test';
-import { ClientHistory } from '../../../../sim/cluster/client-history.js';
-import { drawFaultPlan } from '../../../../sim/cluster/fault-plan.js';
-import { inflict } from '../../../../sim/cluster/faults.js';
-import { Converting, drawConversionKills } from '../../../../sim/cluster/queries/converting.js';
-import { drawQuerySetup, QueryWorkload } from '../../../../sim/cluster/queries/query-workload.js';
-import { Reached } from '../../../../sim/cluster/reached.js';
-import type { SplitPlan } from '../../../../sim/cluster/splits/split-plan.js';
-import { Splitting } from '../../../../sim/cluster/splits/splitting.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import type { Fault } from '../../../../sim/cluster/swarm.js';
-import { Prng } from '../../../../sim/prng.js';
+import { ClientHistory } from '../../../../sim/cluster/client-history.ts';
+import { drawFaultPlan } from '../../../../sim/cluster/fault-plan.ts';
+import { inflict } from '../../../../sim/cluster/faults.ts';
+import { Converting, drawConversionKills } from '../../../../sim/cluster/queries/converting.ts';
+import { drawQuerySetup, QueryWorkload } from '../../../../sim/cluster/queries/query-workload.ts';
+import { Reached } from '../../../../sim/cluster/reached.ts';
+import type { SplitPlan } from '../../../../sim/cluster/splits/split-plan.ts';
+import { Splitting } from '../../../../sim/cluster/splits/splitting.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import type { Fault } from '../../../../sim/cluster/swarm.ts';
+import { Prng } from '../../../../sim/prng.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 1);
 /** Further seeds run only while a mark is missing. */

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.js';
-import { AdoptStep } from '../../../../src/database/schemas/adopt-step.js';
-import { hold, holdResolves, reset } from '../../../database/indexes/index-world.js';
-import { FilteredWriter } from '../../../../sim/cluster/queries/filtered-writing.js';
-import { Prng } from '../../../../sim/prng.js';
-import { Reached } from '../../../../sim/cluster/reached.js';
-import { StagedQueries } from './staged-queries.js';
+import { watchFailpoints } from '../../../../src/base/failpoints.ts';
+import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.ts';
+import { AdoptStep } from '../../../../src/database/schemas/adopt-step.ts';
+import { hold, holdResolves, reset } from '../../../database/indexes/index-world.ts';
+import { FilteredWriter } from '../../../../sim/cluster/queries/filtered-writing.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { Reached } from '../../../../sim/cluster/reached.ts';
+import { StagedQueries } from './staged-queries.ts';
 
 const OPEN = { status: 'open' };
 const PAID = { status: 'paid' };

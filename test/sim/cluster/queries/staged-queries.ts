@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../../sim/prng.js';
-import type { QueryJson } from '../../../../sim/checkers/queries/request-json.js';
-import type { Command } from '../../../../src/database/commands/command.js';
-import type { Answer } from '../../../../sim/checkers/queries/answers.js';
-import { putOf } from '../../../../sim/writing.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { DocumentWrites } from '../../../../sim/cluster/queries/document-writes.js';
-import { IndexChanges } from '../../../../sim/cluster/queries/index-changes.js';
-import { QueryChecks } from '../../../../sim/cluster/queries/query-checks.js';
-import { QueryWorld } from '../../../../sim/cluster/queries/query-world.js';
-import { Querying } from '../../../../sim/cluster/queries/querying.js';
+import { Prng } from '../../../../sim/prng.ts';
+import type { QueryJson } from '../../../../sim/checkers/queries/request-json.ts';
+import type { Command } from '../../../../src/database/commands/command.ts';
+import type { Answer } from '../../../../sim/checkers/queries/answers.ts';
+import { putOf } from '../../../../sim/writing.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { DocumentWrites } from '../../../../sim/cluster/queries/document-writes.ts';
+import { IndexChanges } from '../../../../sim/cluster/queries/index-changes.ts';
+import { QueryChecks } from '../../../../sim/cluster/queries/query-checks.ts';
+import { QueryWorld } from '../../../../sim/cluster/queries/query-world.ts';
+import { Querying } from '../../../../sim/cluster/queries/querying.ts';
 
 const SEED = 1;
 const SETUP = { firstOrdinaryKey: '', indexRowBytes: 0, buildStepKeys: 1, queryStepKeys: 1 };

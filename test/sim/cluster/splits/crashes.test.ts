@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { leftoverOf } from '../../../../sim/cluster/splits/leftovers.js';
-import { SplitFaults } from '../../../../sim/cluster/splits/split-faults.js';
-import { SPLIT_FAILPOINTS } from '../../../../sim/cluster/splits/split-plan.js';
-import { Prng } from '../../../../sim/prng.js';
-import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import { requestSplit, untilSplit } from '../../../database/splits/splitting.js';
-import { worldOf } from './staged-splits.js';
+import { leftoverOf } from '../../../../sim/cluster/splits/leftovers.ts';
+import { SplitFaults } from '../../../../sim/cluster/splits/split-faults.ts';
+import { SPLIT_FAILPOINTS } from '../../../../sim/cluster/splits/split-plan.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { watchFailpoints } from '../../../../src/base/failpoints.ts';
+import { requestSplit, untilSplit } from '../../../database/splits/splitting.ts';
+import { worldOf } from './staged-splits.ts';
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `key:${i}`);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../src/base/errors.js';
-import { requestSplit, started, untilSplit } from '../../../database/splits/splitting.js';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { requestSplit, started, untilSplit } from '../../../database/splits/splitting.ts';
 
 test('a node that learns of the removal of its replica after the copy refuses no switch', async () => {
   const world = await started({ nodes: 4, groups: 1, replicationFactor: 3 });

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { deletionOf, placed, putOf, putOperation, write, written } from '../../../../sim/writing.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import type { Answer, Command, Outcome } from '../../../../src/database/commands/command.js';
-import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
-import { peerWire } from '../../../../src/encoding/codec/peer-protocol.js';
-import { nodesOf, split } from '../../../database/splits/splitting.js';
-import { detects, worldOf, type Story } from './staged-splits.js';
+import type { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { deletionOf, placed, putOf, putOperation, write, written } from '../../../../sim/writing.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import type { Answer, Command, Outcome } from '../../../../src/database/commands/command.ts';
+import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.ts';
+import { peerWire } from '../../../../src/encoding/codec/peer-protocol.ts';
+import { nodesOf, split } from '../../../database/splits/splitting.ts';
+import { detects, worldOf, type Story } from './staged-splits.ts';
 
 const KEYS = Array.from({ length: 16 }, (_, i) => `key:${String(i).padStart(2, '0')}`);
 const NAMES = {

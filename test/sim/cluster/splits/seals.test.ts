@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { identityOn } from '../../../../sim/cluster/splits/split-watch.js';
-import { putOf, write } from '../../../../sim/writing.js';
-import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import type { StepRequest } from '../../../../src/database/splits/requests.js';
-import { requestSplit, untilSplit } from '../../../database/splits/splitting.js';
-import { detects, worldOf, type Story } from './staged-splits.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { identityOn } from '../../../../sim/cluster/splits/split-watch.ts';
+import { putOf, write } from '../../../../sim/writing.ts';
+import { watchFailpoints } from '../../../../src/base/failpoints.ts';
+import type { StepRequest } from '../../../../src/database/splits/requests.ts';
+import { requestSplit, untilSplit } from '../../../database/splits/splitting.ts';
+import { detects, worldOf, type Story } from './staged-splits.ts';
 
 /** The node executes such a step only after `delay` has resolved. */
 function delaySteps({ running }: Host, kind: StepRequest['kind'], delay: () => Promise<unknown>): void {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import type { Swarm } from '../../../../sim/cluster/swarm.js';
-import { watchFailpoints } from '../../../../src/base/failpoints.js';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { started } from '../../../database/splits/splitting.js';
+import type { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import type { Swarm } from '../../../../sim/cluster/swarm.ts';
+import { watchFailpoints } from '../../../../src/base/failpoints.ts';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { started } from '../../../database/splits/splitting.ts';
 
 export type Story = (t: TestContext) => Promise<void>;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlippedRecord } from '../../../../sim/cluster/flipped-record.js';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { Prng } from '../../../../sim/prng.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { nodesOf, requestSplit, untilSplit } from '../../../database/splits/splitting.js';
-import { DamagedWorld } from '../table-repair/damaged-world.js';
+import { FlippedRecord } from '../../../../sim/cluster/flipped-record.ts';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { nodesOf, requestSplit, untilSplit } from '../../../database/splits/splitting.ts';
+import { DamagedWorld } from '../table-repair/damaged-world.ts';
 
 /** Begins a split, and keeps it from switching. Resolves when all copies are ready, with the call that lets it go on. */
 async function copied(world: DamagedWorld): Promise<() => void> {

@@ -3,15 +3,15 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ClientHistory } from '../../../../sim/cluster/client-history.js';
-import { Reached } from '../../../../sim/cluster/reached.js';
-import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { drawSwarm, type Swarm } from '../../../../sim/cluster/swarm.js';
-import { Workload } from '../../../../sim/cluster/workload.js';
-import { StandingChecks, StandingViolation } from '../../../../sim/cluster/standing/standing-checks.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ClientHistory } from '../../../../sim/cluster/client-history.ts';
+import { Reached } from '../../../../sim/cluster/reached.ts';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { drawSwarm, type Swarm } from '../../../../sim/cluster/swarm.ts';
+import { Workload } from '../../../../sim/cluster/workload.ts';
+import { StandingChecks, StandingViolation } from '../../../../sim/cluster/standing/standing-checks.ts';
 
 const MAX_TRIES = 20;
 

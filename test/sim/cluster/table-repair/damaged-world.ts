@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { verifyTables } from '../../../../sim/cluster/faults/damaged-tables.js';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { areLevel, checkSameState } from '../../../../sim/cluster/same-state.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import type { Swarm } from '../../../../sim/cluster/swarm.js';
-import { sleep } from '../../../../src/ports/backoff.js';
+import { verifyTables } from '../../../../sim/cluster/faults/damaged-tables.ts';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { areLevel, checkSameState } from '../../../../sim/cluster/same-state.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import type { Swarm } from '../../../../sim/cluster/swarm.ts';
+import { sleep } from '../../../../src/ports/backoff.ts';
 
 export const PARTITIONS = 3;
 export const LIMITS = { ...ROOMY, memtableSizeBytes: 512 * 1024, historyWindowMs: 600_000 };

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { areLevel } from '../../../../sim/cluster/same-state.js';
-import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.js';
-import { Prng } from '../../../../sim/prng.js';
-import { put } from '../../../../sim/writing.js';
-import { CairnError } from '../../../../src/base/errors.js';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import { killAt } from '../kill-at.js';
-import { DamagedWorld, LIMITS, PARTITIONS, textOf } from './damaged-world.js';
+import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.ts';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { areLevel } from '../../../../sim/cluster/same-state.ts';
+import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { put } from '../../../../sim/writing.ts';
+import { CairnError } from '../../../../src/base/errors.ts';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import { killAt } from '../kill-at.ts';
+import { DamagedWorld, LIMITS, PARTITIONS, textOf } from './damaged-world.ts';
 
 const PARTITION = 1;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
-import { sleep } from '../../../../src/ports/backoff.js';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { putOf, write, written } from '../../../../sim/writing.js';
-import { DamagedWorld, PARTITIONS, textOf } from './damaged-world.js';
+import { CairnError, CorruptionError } from '../../../../src/base/errors.ts';
+import { sleep } from '../../../../src/ports/backoff.ts';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { putOf, write, written } from '../../../../sim/writing.ts';
+import { DamagedWorld, PARTITIONS, textOf } from './damaged-world.ts';
 
 /** The node's failed reads reject only when its repair has ended. */
 function delayFailures({ running }: Host): void {

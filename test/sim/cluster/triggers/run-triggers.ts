@@ -1,9 +1,9 @@
 // One seeded run: three nodes compete for a trigger while writers work and faults come. Most faults
 // hit the node that runs the trigger, and the first ones come during its state.
 
-import type { Host } from '../../../../sim/cluster/host.js';
-import { sleep } from '../../../../src/ports/backoff.js';
-import { keys, processName, type PluginProcess, type TriggerWorld } from './trigger-world.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { sleep } from '../../../../src/ports/backoff.ts';
+import { keys, processName, type PluginProcess, type TriggerWorld } from './trigger-world.ts';
 
 const KEYS = 400;
 const WRITERS = 2;

@@ -2,22 +2,22 @@
 // node. The processes run the real trigger on the real client. The world has generators of its own,
 // so it changes no seed of an ordinary run.
 
-import type { Host, Running } from '../../../../sim/cluster/host.js';
-import { TcpServer } from '../../../../src/server/api/binary/tcp-server.js';
-import { SILENT_LOGGER } from '../../../../src/base/logger.js';
-import type { TriggerJson } from '../../../../src/base/plugin-json.js';
-import { Prng } from '../../../../sim/prng.js';
-import { BinaryClient } from '../../../../src/client/client.js';
-import { jsonProblem } from '../../../../src/encoding/codec/json-scan.js';
-import { Metrics } from '../../../../src/server/observability/metrics.js';
-import type { TriggerTimings } from '../../../../src/plugins/runtime/triggers/context.js';
-import { Trigger } from '../../../../src/plugins/runtime/triggers/trigger.js';
-import type { Change, TriggerOptions } from '../../../../src/plugins/runtime/types.js';
-import { sleep } from '../../../../src/ports/backoff.js';
-import type { MemoryAccess } from '../../../database/access/memory-access.js';
-import { TriggerChecker } from '../../checkers/triggers.js';
-import { SimMachine } from '../../../../sim/sim-machine.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import type { Host, Running } from '../../../../sim/cluster/host.ts';
+import { TcpServer } from '../../../../src/server/api/binary/tcp-server.ts';
+import { SILENT_LOGGER } from '../../../../src/base/logger.ts';
+import type { TriggerJson } from '../../../../src/base/plugin-json.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { BinaryClient } from '../../../../src/client/client.ts';
+import { jsonProblem } from '../../../../src/encoding/codec/json-scan.ts';
+import { Metrics } from '../../../../src/server/observability/metrics.ts';
+import type { TriggerTimings } from '../../../../src/plugins/runtime/triggers/context.ts';
+import { Trigger } from '../../../../src/plugins/runtime/triggers/trigger.ts';
+import type { Change, TriggerOptions } from '../../../../src/plugins/runtime/types.ts';
+import { sleep } from '../../../../src/ports/backoff.ts';
+import type { MemoryAccess } from '../../../database/access/memory-access.ts';
+import { TriggerChecker } from '../../checkers/triggers.ts';
+import { SimMachine } from '../../../../sim/sim-machine.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
 
 export const CHECKPOINT_KEY = 'triggers/plugin/trigger';
 const CLIENT_PORT = 9090;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sleep } from '../../../../src/ports/backoff.js';
-import { TriggerRun } from './run-triggers.js';
-import { CHECKPOINT_KEY, keys, SHORT_TIMINGS, TriggerWorld, type WorldShape } from './trigger-world.js';
+import { sleep } from '../../../../src/ports/backoff.ts';
+import { TriggerRun } from './run-triggers.ts';
+import { CHECKPOINT_KEY, keys, SHORT_TIMINGS, TriggerWorld, type WorldShape } from './trigger-world.ts';
 
 type Story = (world: TriggerWorld) => Promise<void>;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
-import { CALLS, mean, TimedCluster, type Call } from './timed-cluster.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.ts';
+import { CALLS, mean, TimedCluster, type Call } from './timed-cluster.ts';
 
 afterEach(() => plantMutations([]));
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { cutPairs } from '../../../../sim/cluster/faults/inflict.js';
-import { keyIn } from '../../../../sim/cluster/zones/key-in.js';
-import { TimedCluster } from './timed-cluster.js';
+import { cutPairs } from '../../../../sim/cluster/faults/inflict.ts';
+import { keyIn } from '../../../../sim/cluster/zones/key-in.ts';
+import { TimedCluster } from './timed-cluster.ts';
 
 /** By then the other nodes suspect a silent leader, and no election has begun. */
 const SUSPECTED_MS = 900;

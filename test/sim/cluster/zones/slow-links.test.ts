@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import type { Host } from '../../../../sim/cluster/host.js';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { CALLS, TimedCluster } from './timed-cluster.js';
+import type { Host } from '../../../../sim/cluster/host.ts';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { CALLS, TimedCluster } from './timed-cluster.ts';
 
 afterEach(() => plantMutations([]));
 

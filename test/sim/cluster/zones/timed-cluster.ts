@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { hashKey } from '../../../../src/database/commands/key.js';
-import type { MirrorService } from '../../../../src/streams/mirror/mirror-service.js';
-import { keyed, named, put } from '../../../../sim/writing.js';
-import { askTransaction } from '../../../../sim/cluster/client-transaction.js';
-import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { keyIn } from '../../../../sim/cluster/zones/key-in.js';
-import type { ZoneLayout } from '../../../../sim/cluster/zones/zone-layout.js';
-import { ZonedCluster } from '../../../../sim/cluster/zones/zoned-cluster.js';
+import { hashKey } from '../../../../src/database/commands/key.ts';
+import type { MirrorService } from '../../../../src/streams/mirror/mirror-service.ts';
+import { keyed, named, put } from '../../../../sim/writing.ts';
+import { askTransaction } from '../../../../sim/cluster/client-transaction.ts';
+import { ROOMY, StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
+import { keyIn } from '../../../../sim/cluster/zones/key-in.ts';
+import type { ZoneLayout } from '../../../../sim/cluster/zones/zone-layout.ts';
+import { ZonedCluster } from '../../../../sim/cluster/zones/zoned-cluster.ts';
 
 const PARTITIONS = 4;
 const EVERYTHING = { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false, at: 0 };

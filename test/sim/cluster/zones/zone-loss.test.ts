@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { runZones } from '../../../../sim/cluster/zones/run-zones.js';
-import { drawScenario } from '../../../../sim/cluster/zones/scenario.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { runZones } from '../../../../sim/cluster/zones/run-zones.ts';
+import { drawScenario } from '../../../../sim/cluster/zones/scenario.ts';
 
 /** Zone a has three of five nodes and leads. It is cut off, so nobody is told of its loss. */
 async function verdict(): Promise<string> {

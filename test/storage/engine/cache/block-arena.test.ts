@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { BlockArena, type Extent } from '../../../../src/storage/engine/cache/block-arena.js';
+import { BlockArena, type Extent } from '../../../../src/storage/engine/cache/block-arena.ts';
 
 test('extents never overlap, and freed extents are coalesced', async () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.integer({ min: 1, max: 3000 })), { maxLength: 200, size: 'max' });

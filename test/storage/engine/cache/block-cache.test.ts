@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { BlockCache } from '../../../../src/storage/engine/cache/block-cache.js';
-import { RecentMisses } from '../../../../src/storage/engine/cache/recent-misses.js';
-import type { Block, ReadKind } from '../../../../src/storage/lsm/table/block.js';
+import { BlockCache } from '../../../../src/storage/engine/cache/block-cache.ts';
+import { RecentMisses } from '../../../../src/storage/engine/cache/recent-misses.ts';
+import type { Block, ReadKind } from '../../../../src/storage/lsm/table/block.ts';
 
 /** Bytes that count as a block, and that differ from those of other blocks. */
 function bytesOf(fileNumber: number, index: number, sizeBytes: number): Uint8Array {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import type { EngineOptions } from '../../../../src/storage/engine/engine-options.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from '../engine-harness.js';
-import { InlineBlockReader } from '../inline-block-reader.js';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import type { EngineOptions } from '../../../../src/storage/engine/engine-options.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from '../engine-harness.ts';
+import { InlineBlockReader } from '../inline-block-reader.ts';
 
 const KEYS = 120;
 const keyOf = (i: number): Uint8Array => bytesOf(`key${1000 + i}`);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { isCorruption } from '../../../../src/storage/engine/damage/read-errors.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { DamageWorld, GROUPS, pathOf } from './damage-world.js';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { isCorruption } from '../../../../src/storage/engine/damage/read-errors.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { DamageWorld, GROUPS, pathOf } from './damage-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 6);
 const STEPS = 80;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { Prng } from '../../../../sim/prng.js';
-import { isCorruption } from '../../../../src/storage/engine/damage/read-errors.js';
-import type { EngineOptions } from '../../../../src/storage/engine/engine-options.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import { SyncBlockSource } from '../../../../src/storage/engine/jobs/sync-block-source.js';
-import type { ScanRange } from '../../../../src/storage/engine/range-cursors.js';
-import { attachSharedScan } from '../../../../src/storage/engine/shared-scan.js';
-import { tableName } from '../../../../src/storage/engine/tree/table-name.js';
-import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
-import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
-import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { isCorruption } from '../../../../src/storage/engine/damage/read-errors.ts';
+import type { EngineOptions } from '../../../../src/storage/engine/engine-options.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import { SyncBlockSource } from '../../../../src/storage/engine/jobs/sync-block-source.ts';
+import type { ScanRange } from '../../../../src/storage/engine/range-cursors.ts';
+import { attachSharedScan } from '../../../../src/storage/engine/shared-scan.ts';
+import { tableName } from '../../../../src/storage/engine/tree/table-name.ts';
+import type { Cursor } from '../../../../src/storage/lsm/cursor.ts';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.ts';
+import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
 import {
   bytesOf,
   DIRECTORY,
@@ -20,8 +20,8 @@ import {
   StandingClock,
   write,
   type Harness,
-} from '../engine-harness.js';
-import { addChunks, readChunks, stateOf } from '../snapshot/transfer-harness.js';
+} from '../engine-harness.ts';
+import { addChunks, readChunks, stateOf } from '../snapshot/transfer-harness.ts';
 
 export const GROUPS: readonly number[] = [0, 1, 2, 3, 4];
 const KEYS_PER_GROUP = 24;

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { isCorruption } from '../../../../src/storage/engine/damage/read-errors.js';
-import type { RepairSource } from '../../../../src/storage/engine/damage/table-patcher.js';
-import { readVersionPage } from '../../../../src/storage/engine/damage/version-page.js';
-import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
-import { LATEST, RETRIES, spaceOf, TRANSACTIONS, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.js';
-import { holdsUnlike } from '../../../base/holds-unlike.js';
-import { bytesOf, newDisk, openHarness, putRecord, StandingClock, type Harness } from '../engine-harness.js';
-import { pathOf } from './damage-world.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { isCorruption } from '../../../../src/storage/engine/damage/read-errors.ts';
+import type { RepairSource } from '../../../../src/storage/engine/damage/table-patcher.ts';
+import { readVersionPage } from '../../../../src/storage/engine/damage/version-page.ts';
+import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
+import { LATEST, RETRIES, spaceOf, TRANSACTIONS, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.ts';
+import { holdsUnlike } from '../../../base/holds-unlike.ts';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, type Harness } from '../engine-harness.ts';
+import { pathOf } from './damage-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3);
 const GROUPS = [0, 1];

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Timer } from '../../../../src/ports/clock.js';
-import { readFileSync, writeNewFileSync } from '../../../../src/ports/file-io.js';
-import type { EngineOptions } from '../../../../src/storage/engine/engine-options.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { HastyClock, openHarness, StandingClock } from '../engine-harness.js';
-import { DamageWorld, GROUPS, pathOf } from './damage-world.js';
+import type { Timer } from '../../../../src/ports/clock.ts';
+import { readFileSync, writeNewFileSync } from '../../../../src/ports/file-io.ts';
+import type { EngineOptions } from '../../../../src/storage/engine/engine-options.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { HastyClock, openHarness, StandingClock } from '../engine-harness.ts';
+import { DamageWorld, GROUPS, pathOf } from './damage-world.ts';
 
 interface OneTable {
   readonly world: DamageWorld;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { plantMutations } from '../../../../src/base/mutations.js';
-import { Prng } from '../../../../sim/prng.js';
-import type { Revision } from '../../../../src/base/times.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness, putRecord, write } from '../engine-harness.js';
+import { plantMutations } from '../../../../src/base/mutations.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import type { Revision } from '../../../../src/base/times.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness, putRecord, write } from '../engine-harness.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3);
 const KEYS = 300;

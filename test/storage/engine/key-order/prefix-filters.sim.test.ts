@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { successorOfPrefix } from '../../../../src/base/key-ranges.js';
-import type { Revision } from '../../../../src/base/times.js';
-import { Index, indexRowPayload, IndexRows } from '../../../../src/database/commands/index-rows.js';
-import { operandKey } from '../../../../src/encoding/json/filter/order-key.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import { TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
-import { INDEXES, spaceOf } from '../../../../src/storage/lsm/row-key.js';
-import { bytesOf, newDisk, openHarness } from '../engine-harness.js';
-import { flushOldTable, receiveSnapshot } from '../table-origins.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { successorOfPrefix } from '../../../../src/base/key-ranges.ts';
+import type { Revision } from '../../../../src/base/times.ts';
+import { Index, indexRowPayload, IndexRows } from '../../../../src/database/commands/index-rows.ts';
+import { operandKey } from '../../../../src/encoding/json/filter/order-key.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import { TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
+import { INDEXES, spaceOf } from '../../../../src/storage/lsm/row-key.ts';
+import { bytesOf, newDisk, openHarness } from '../engine-harness.ts';
+import { flushOldTable, receiveSnapshot } from '../table-origins.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3);
 const GROUPS = Array.from({ length: 20 }, (_, i) => i);

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import type { KeyRange } from '../../../../src/base/key-ranges.js';
-import { RowBatch, RowBatchBuilder } from '../../../../src/storage/engine/key-order/row-batch.js';
-import { RowCache } from '../../../../src/storage/engine/key-order/row-cache.js';
-import { RowBatchList } from '../../../../src/storage/engine/key-order/row-batch-list.js';
-import { RowBatchCursor, type ReadRowBatch } from '../../../../src/storage/engine/key-order/row-batch-cursor.js';
-import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
-import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.js';
-import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.js';
-import { VisibleCursor } from '../../../../src/storage/lsm/cursors/visible-cursor.js';
-import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.js';
-import { checkCursor } from '../../lsm/cursor-check.js';
-import { bounds, isWithin, spaceOfKey, SPACES, userKeys, userVersions } from '../../lsm/user-key-fixtures.js';
-import { buildTable, calls, coins, FlakySource, readTable, RUNS, sortEntries } from '../../lsm/table-fixtures.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import type { KeyRange } from '../../../../src/base/key-ranges.ts';
+import { RowBatch, RowBatchBuilder } from '../../../../src/storage/engine/key-order/row-batch.ts';
+import { RowCache } from '../../../../src/storage/engine/key-order/row-cache.ts';
+import { RowBatchList } from '../../../../src/storage/engine/key-order/row-batch-list.ts';
+import { RowBatchCursor, type ReadRowBatch } from '../../../../src/storage/engine/key-order/row-batch-cursor.ts';
+import type { Cursor } from '../../../../src/storage/lsm/cursor.ts';
+import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.ts';
+import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.ts';
+import { VisibleCursor } from '../../../../src/storage/lsm/cursors/visible-cursor.ts';
+import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.ts';
+import { checkCursor } from '../../lsm/cursor-check.ts';
+import { bounds, isWithin, spaceOfKey, SPACES, userKeys, userVersions } from '../../lsm/user-key-fixtures.ts';
+import { buildTable, calls, coins, FlakySource, readTable, RUNS, sortEntries } from '../../lsm/table-fixtures.ts';
 
 const scans = fc.array(
   fc.record({

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RowBatch } from '../../../../src/storage/engine/key-order/row-batch.js';
-import { RowCache } from '../../../../src/storage/engine/key-order/row-cache.js';
-import { RowBatchList } from '../../../../src/storage/engine/key-order/row-batch-list.js';
+import { RowBatch } from '../../../../src/storage/engine/key-order/row-batch.ts';
+import { RowCache } from '../../../../src/storage/engine/key-order/row-cache.ts';
+import { RowBatchList } from '../../../../src/storage/engine/key-order/row-batch-list.ts';
 
 const keyOf = (n: number): Uint8Array => Uint8Array.of(n >> 16, n >> 8, n);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from '../engine-harness.js';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from '../engine-harness.ts';
 
 test('later writes fill the enlarged memtable of a large entry only up to the configured size', async (t) => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 1 << 20 });

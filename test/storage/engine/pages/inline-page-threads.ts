@@ -1,6 +1,6 @@
-import type { SyncDisk } from '../../../../src/ports/disk.js';
-import type { PageMessage, PageThreads } from '../../../../src/storage/engine/pages/page-protocol.js';
-import { PageReader } from '../../../../src/storage/engine/pages/page-reader.js';
+import type { SyncDisk } from '../../../../src/ports/disk.ts';
+import type { PageMessage, PageThreads } from '../../../../src/storage/engine/pages/page-protocol.ts';
+import { PageReader } from '../../../../src/storage/engine/pages/page-reader.ts';
 
 /** Page readers in this thread. Each handles clones of its messages in microtasks. */
 export class InlinePageThreads implements PageThreads {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import { CorruptionError } from '../../../../src/base/errors.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import { CorruptionError } from '../../../../src/base/errors.ts';
 import {
   CHUNK_HEADER_BYTES,
   ChunkReader,
   ChunkWriter,
   readChunkHeader,
-} from '../../../../src/storage/engine/snapshot/chunk-format.js';
-import { ChunkJoiner } from '../../../../src/storage/engine/snapshot/chunk-joiner.js';
+} from '../../../../src/storage/engine/snapshot/chunk-format.ts';
+import { ChunkJoiner } from '../../../../src/storage/engine/snapshot/chunk-joiner.ts';
 
 interface Entry {
   readonly key: Uint8Array;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { placeTables } from '../../../../src/storage/engine/snapshot/place-tables.js';
-import { pickCompaction } from '../../../../src/storage/lsm/compaction/picker.js';
-import { applyEdit } from '../../../../src/storage/lsm/version/version.js';
-import { tableOf, versionOf } from '../../lsm/version/table-files.js';
+import { placeTables } from '../../../../src/storage/engine/snapshot/place-tables.ts';
+import { pickCompaction } from '../../../../src/storage/lsm/compaction/picker.ts';
+import { applyEdit } from '../../../../src/storage/lsm/version/version.ts';
+import { tableOf, versionOf } from '../../lsm/version/table-files.ts';
 
 const LIMITS = { level0Tables: 4, levelBaseBytes: 1000, levelFactor: 10 };
 /** Two tables of replica 5. */

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionFailure } from '../../../../src/base/assert.js';
-import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
-import { Prng } from '../../../../sim/prng.js';
-import type { Revision } from '../../../../src/base/times.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import { BEFORE_FIRST_CHUNK, readChunkHeader } from '../../../../src/storage/engine/snapshot/chunk-format.js';
-import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.js';
-import { DiskError } from '../../../../src/ports/disk.js';
+import { AssertionFailure } from '../../../../src/base/assert.ts';
+import { CairnError, CorruptionError } from '../../../../src/base/errors.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import type { Revision } from '../../../../src/base/times.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import { BEFORE_FIRST_CHUNK, readChunkHeader } from '../../../../src/storage/engine/snapshot/chunk-format.ts';
+import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.ts';
+import { DiskError } from '../../../../src/ports/disk.ts';
 import {
   bytesOf,
   DIRECTORY,
@@ -19,8 +19,8 @@ import {
   readAt,
   write,
   type Harness,
-} from '../engine-harness.js';
-import { addChunks, readChunks, stateOf, WrittenReplica, type Version } from './transfer-harness.js';
+} from '../engine-harness.ts';
+import { addChunks, readChunks, stateOf, WrittenReplica, type Version } from './transfer-harness.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 12);
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);

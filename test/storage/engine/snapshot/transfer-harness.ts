@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import type { Prng } from '../../../../sim/prng.js';
-import type { Revision } from '../../../../src/base/times.js';
-import type { Engine } from '../../../../src/storage/engine/engine.js';
-import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.js';
-import type { ReplicaSnapshot } from '../../../../src/storage/engine/snapshot/replica-snapshot.js';
-import { FLAG_EXPIRY, isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
-import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { emptyGroupState, type GroupState } from '../../../../src/storage/lsm/version/version-edit.js';
-import { readAt, write } from '../engine-harness.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import type { Prng } from '../../../../sim/prng.ts';
+import type { Revision } from '../../../../src/base/times.ts';
+import type { Engine } from '../../../../src/storage/engine/engine.ts';
+import type { ReplicaImporter } from '../../../../src/storage/engine/snapshot/replica-importer.ts';
+import type { ReplicaSnapshot } from '../../../../src/storage/engine/snapshot/replica-snapshot.ts';
+import { FLAG_EXPIRY, isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
+import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { emptyGroupState, type GroupState } from '../../../../src/storage/lsm/version/version-edit.ts';
+import { readAt, write } from '../engine-harness.ts';
 
 /** One version that was written, in any engine. */
 export interface Version {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEFAULT_LEVEL0_LIMITS } from '../../../../src/storage/engine/engine-options.js';
-import { CompactionPace } from '../../../../src/storage/engine/tree/compaction-pace.js';
-import { ManualClock } from '../../../server/api/binary/harness.js';
-import { bytesOf, HastyClock, newDisk, openHarness, putRecord, write } from '../engine-harness.js';
+import { DEFAULT_LEVEL0_LIMITS } from '../../../../src/storage/engine/engine-options.ts';
+import { CompactionPace } from '../../../../src/storage/engine/tree/compaction-pace.ts';
+import { ManualClock } from '../../../server/api/binary/harness.ts';
+import { bytesOf, HastyClock, newDisk, openHarness, putRecord, write } from '../engine-harness.ts';
 
 /** Returns the rates of writes, in tables a second, during 40 cycles. A cycle compacts level 0, and then the deeper levels. */
 function fillRates(demandPerSecond: number, secondsPerTable: number): { rates: number[]; mostTables: number } {

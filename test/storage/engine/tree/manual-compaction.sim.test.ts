@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { readFileSync } from '../../../../src/ports/file-io.js';
-import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
-import { bytesOf, newDisk, openHarness, putRecord, readAt, write, type Harness } from '../engine-harness.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { readFileSync } from '../../../../src/ports/file-io.ts';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.ts';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write, type Harness } from '../engine-harness.ts';
 
 const SECRET = 'secret-of-a-person';
 const MAX_SLICES = 5000;

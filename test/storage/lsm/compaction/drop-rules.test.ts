@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { DropRules } from '../../../../src/storage/lsm/compaction/drop-rules.js';
-import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
+import { DropRules } from '../../../../src/storage/lsm/compaction/drop-rules.ts';
+import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
 
 interface TestVersion {
   readonly revision: number;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FullCompaction } from '../../../../src/storage/lsm/compaction/full-compaction.js';
-import type { TableProperties } from '../../../../src/storage/lsm/table/properties.js';
-import type { TableFile } from '../../../../src/storage/lsm/version/table-file.js';
-import { tableOf, versionOf } from '../version/table-files.js';
+import { FullCompaction } from '../../../../src/storage/lsm/compaction/full-compaction.ts';
+import type { TableProperties } from '../../../../src/storage/lsm/table/properties.ts';
+import type { TableFile } from '../../../../src/storage/lsm/version/table-file.ts';
+import { tableOf, versionOf } from '../version/table-files.ts';
 
 const FLOOR = 5;
 const FIRST = tableOf(1, 0, 9);

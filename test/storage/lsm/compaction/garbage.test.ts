@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { pickGarbage } from '../../../../src/storage/lsm/compaction/garbage.js';
-import { LATEST } from '../../../../src/storage/lsm/row-key.js';
-import type { TableFile } from '../../../../src/storage/lsm/version/table-file.js';
-import { applyEdit, type Version } from '../../../../src/storage/lsm/version/version.js';
-import { tableOf, versionOf } from '../version/table-files.js';
+import { pickGarbage } from '../../../../src/storage/lsm/compaction/garbage.ts';
+import { LATEST } from '../../../../src/storage/lsm/row-key.ts';
+import type { TableFile } from '../../../../src/storage/lsm/version/table-file.ts';
+import { applyEdit, type Version } from '../../../../src/storage/lsm/version/version.ts';
+import { tableOf, versionOf } from '../version/table-files.ts';
 
 const LIMITS = { share: 0.25, age: 1000 };
 const FLOOR = 10_000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mergeInto } from '../../../../src/storage/lsm/compaction/merge.js';
-import { ANY_ROW_MAY_BE_OLDER } from '../../../../src/storage/lsm/compaction/older-rows.js';
-import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
-import { makeRowKey, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
+import { mergeInto } from '../../../../src/storage/lsm/compaction/merge.ts';
+import { ANY_ROW_MAY_BE_OLDER } from '../../../../src/storage/lsm/compaction/older-rows.ts';
+import type { Cursor } from '../../../../src/storage/lsm/cursor.ts';
+import { makeRowKey, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
 
 /** Merges seven versions of one row. Returns how many are in the table at each yield, and at the end. */
 function addedVersions(floor: number): number[] {

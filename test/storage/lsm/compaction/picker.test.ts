@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
 import {
   backlogTables,
   deadTables,
@@ -9,10 +9,10 @@ import {
   pickCompaction,
   planDown,
   planLevel0,
-} from '../../../../src/storage/lsm/compaction/picker.js';
-import { tablesOverlap, totalBytes, type TableFile } from '../../../../src/storage/lsm/version/table-file.js';
-import { applyEdit, MAX_LEVELS, type Version } from '../../../../src/storage/lsm/version/version.js';
-import { rowOf, tableOf, versionOf } from '../version/table-files.js';
+} from '../../../../src/storage/lsm/compaction/picker.ts';
+import { tablesOverlap, totalBytes, type TableFile } from '../../../../src/storage/lsm/version/table-file.ts';
+import { applyEdit, MAX_LEVELS, type Version } from '../../../../src/storage/lsm/version/version.ts';
+import { rowOf, tableOf, versionOf } from '../version/table-files.ts';
 
 const LIMITS = { level0Tables: 4, levelBaseBytes: 1000, levelFactor: 10 };
 

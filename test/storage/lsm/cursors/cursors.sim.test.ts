@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import type { Revision } from '../../../../src/base/times.js';
-import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
-import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.js';
-import { MergingCursor } from '../../../../src/storage/lsm/cursors/merging-cursor.js';
-import { OverlayCursor } from '../../../../src/storage/lsm/cursors/overlay-cursor.js';
-import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.js';
-import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.js';
-import { VisibleCursor } from '../../../../src/storage/lsm/cursors/visible-cursor.js';
-import { isAbsentAt } from '../../../../src/storage/lsm/record.js';
-import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.js';
-import type { TableOptions } from '../../../../src/storage/lsm/table/table-builder.js';
-import { checkCursor } from '../cursor-check.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import type { Revision } from '../../../../src/base/times.ts';
+import type { Cursor } from '../../../../src/storage/lsm/cursor.ts';
+import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.ts';
+import { MergingCursor } from '../../../../src/storage/lsm/cursors/merging-cursor.ts';
+import { OverlayCursor } from '../../../../src/storage/lsm/cursors/overlay-cursor.ts';
+import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.ts';
+import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.ts';
+import { VisibleCursor } from '../../../../src/storage/lsm/cursors/visible-cursor.ts';
+import { isAbsentAt } from '../../../../src/storage/lsm/record.ts';
+import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.ts';
+import type { TableOptions } from '../../../../src/storage/lsm/table/table-builder.ts';
+import { checkCursor } from '../cursor-check.ts';
 import {
   buildTable,
   calls,
@@ -28,8 +28,8 @@ import {
   sortEntries,
   type Call,
   type Entry,
-} from '../table-fixtures.js';
-import { userKeys } from '../user-key-fixtures.js';
+} from '../table-fixtures.ts';
+import { userKeys } from '../user-key-fixtures.ts';
 
 const odds = fc.constantFrom(0, 0.3, 0.7, 1);
 const abandonOdds = fc.constantFrom(0, 0, 0.4);

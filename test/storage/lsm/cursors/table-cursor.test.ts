@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.js';
-import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.js';
-import { buildTable, entryAt, FlakySource, readTable } from '../table-fixtures.js';
+import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.ts';
+import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.ts';
+import { buildTable, entryAt, FlakySource, readTable } from '../table-fixtures.ts';
 
 const keyOf = (text: string): Uint8Array => makeRowKey(1, Buffer.from(text));
 

@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { Memtable } from '../../../../src/storage/lsm/memtable/memtable.js';
-import { readBackward, readForward, type Version } from './oracle.js';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { Memtable } from '../../../../src/storage/lsm/memtable/memtable.ts';
+import { readBackward, readForward, type Version } from './oracle.ts';
 
 /** What a worker reads from a frozen memtable; then it zeroes the buffer, as a flush would. */
 export interface AttachedContents {

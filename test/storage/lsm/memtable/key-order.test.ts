@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { KeyOrder } from '../../../../src/storage/lsm/memtable/key-order.js';
-import { KeyOrderCursor } from '../../../../src/storage/lsm/memtable/key-order-cursor.js';
-import { Memtable } from '../../../../src/storage/lsm/memtable/memtable.js';
-import { SpaceOrder } from '../../../../src/storage/lsm/memtable/space-order.js';
-import { LATEST } from '../../../../src/storage/lsm/row-key.js';
-import { checkCursor } from '../cursor-check.js';
-import { calls, revisions, RUNS, type Entry } from '../table-fixtures.js';
-import { bounds, isWithin, spaceOfKey, SPACES, userKeys, userVersions } from '../user-key-fixtures.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { KeyOrder } from '../../../../src/storage/lsm/memtable/key-order.ts';
+import { KeyOrderCursor } from '../../../../src/storage/lsm/memtable/key-order-cursor.ts';
+import { Memtable } from '../../../../src/storage/lsm/memtable/memtable.ts';
+import { SpaceOrder } from '../../../../src/storage/lsm/memtable/space-order.ts';
+import { LATEST } from '../../../../src/storage/lsm/row-key.ts';
+import { checkCursor } from '../cursor-check.ts';
+import { calls, revisions, RUNS, type Entry } from '../table-fixtures.ts';
+import { bounds, isWithin, spaceOfKey, SPACES, userKeys, userVersions } from '../user-key-fixtures.ts';
 
 const OTHER_SPACE = 768;
 

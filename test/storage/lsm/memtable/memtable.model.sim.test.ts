@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import { xxHash32 } from '../../../../src/base/hash.js';
-import { AT_HEIGHT } from '../../../../src/storage/lsm/memtable/layout.js';
-import { Memtable } from '../../../../src/storage/lsm/memtable/memtable.js';
-import { SLOTS } from '../../../../src/storage/lsm/memtable/row-tree.js';
-import { LATEST } from '../../../../src/storage/lsm/row-key.js';
-import { Oracle, compareVersions, currentVersion, readBackward, readForward, type Version } from './oracle.js';
-import { checkTree } from './tree-check.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import { xxHash32 } from '../../../../src/base/hash.ts';
+import { AT_HEIGHT } from '../../../../src/storage/lsm/memtable/layout.ts';
+import { Memtable } from '../../../../src/storage/lsm/memtable/memtable.ts';
+import { SLOTS } from '../../../../src/storage/lsm/memtable/row-tree.ts';
+import { LATEST } from '../../../../src/storage/lsm/row-key.ts';
+import { Oracle, compareVersions, currentVersion, readBackward, readForward, type Version } from './oracle.ts';
+import { checkTree } from './tree-check.ts';
 
 const numRuns = Number(process.env['CAIRN_TEST_SEEDS'] ?? 150);
 

@@ -1,7 +1,7 @@
-import { compareBytes } from '../../../../src/base/bytes.js';
-import type { Revision } from '../../../../src/base/times.js';
-import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
-import { makeRowKey } from '../../../../src/storage/lsm/row-key.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import type { Revision } from '../../../../src/base/times.ts';
+import type { Cursor } from '../../../../src/storage/lsm/cursor.ts';
+import { makeRowKey } from '../../../../src/storage/lsm/row-key.ts';
 
 export interface Version {
   readonly rowKey: Uint8Array;

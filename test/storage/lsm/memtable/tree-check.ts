@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { AT_FIRST_LEAF, AT_HEIGHT, AT_LAST_LEAF, AT_ROOT } from '../../../../src/storage/lsm/memtable/layout.js';
-import type { Memtable } from '../../../../src/storage/lsm/memtable/memtable.js';
-import { SLOTS } from '../../../../src/storage/lsm/memtable/row-tree.js';
-import { commonRowPrefix, rowHead } from '../../../../src/storage/lsm/memtable/search-key.js';
+import { AT_FIRST_LEAF, AT_HEIGHT, AT_LAST_LEAF, AT_ROOT } from '../../../../src/storage/lsm/memtable/layout.ts';
+import type { Memtable } from '../../../../src/storage/lsm/memtable/memtable.ts';
+import { SLOTS } from '../../../../src/storage/lsm/memtable/row-tree.ts';
+import { commonRowPrefix, rowHead } from '../../../../src/storage/lsm/memtable/search-key.ts';
 
 /**
  * Checks every node: counts, order of separators, links, the common prefix and the heads behind it.

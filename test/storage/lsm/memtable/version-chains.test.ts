@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HAS_OLDER, LATER_VERSION_WORDS } from '../../../../src/storage/lsm/memtable/layout.js';
-import { jumpLink, VersionChains } from '../../../../src/storage/lsm/memtable/version-chains.js';
+import { HAS_OLDER, LATER_VERSION_WORDS } from '../../../../src/storage/lsm/memtable/layout.ts';
+import { jumpLink, VersionChains } from '../../../../src/storage/lsm/memtable/version-chains.ts';
 
 /**
  * A chain in which the version of depth d has revision d; returns the links' words and each

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { writeUint32 } from '../../../../src/base/bytes.js';
-import { CorruptionError } from '../../../../src/base/errors.js';
-import { BlockEncoder, decodeBlock, locationChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
-import { COMPRESSION_LZ4, COMPRESSION_NONE } from '../../../../src/storage/lsm/table/format.js';
-import { RUNS } from '../table-fixtures.js';
+import { writeUint32 } from '../../../../src/base/bytes.ts';
+import { CorruptionError } from '../../../../src/base/errors.ts';
+import { BlockEncoder, decodeBlock, locationChecksum } from '../../../../src/storage/lsm/table/block-codec.ts';
+import { COMPRESSION_LZ4, COMPRESSION_NONE } from '../../../../src/storage/lsm/table/format.ts';
+import { RUNS } from '../table-fixtures.ts';
 
 const encoder = new BlockEncoder(1, null);
 const table = { fileNumber: 1, cipher: null };

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import { CorruptionError } from '../../../../src/base/errors.js';
-import { Block } from '../../../../src/storage/lsm/table/block.js';
-import { BlockBuilder } from '../../../../src/storage/lsm/table/block-builder.js';
-import { directoryOf } from '../../../../src/storage/lsm/table/block-directory.js';
-import { BlockCursor } from '../../../../src/storage/lsm/table/block-cursor.js';
-import { BlockSearch } from '../../../../src/storage/lsm/table/block-search.js';
-import { compareEntries, entries, revisions, rowKeys, RUNS, type Entry } from '../table-fixtures.js';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import { CorruptionError } from '../../../../src/base/errors.ts';
+import { Block } from '../../../../src/storage/lsm/table/block.ts';
+import { BlockBuilder } from '../../../../src/storage/lsm/table/block-builder.ts';
+import { directoryOf } from '../../../../src/storage/lsm/table/block-directory.ts';
+import { BlockCursor } from '../../../../src/storage/lsm/table/block-cursor.ts';
+import { BlockSearch } from '../../../../src/storage/lsm/table/block-search.ts';
+import { compareEntries, entries, revisions, rowKeys, RUNS, type Entry } from '../table-fixtures.ts';
 
 /** With a directory, as a block that stays in memory, when the interval is even. */
 function build(sorted: readonly Entry[], restartInterval: number): Block {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { xxHash32 } from '../../../../src/base/hash.js';
+import { xxHash32 } from '../../../../src/base/hash.ts';
 import {
   addToBloomFilter,
   bloomFilterBytes,
   mayContain,
   rowHash,
-} from '../../../../src/storage/lsm/table/bloom-filter.js';
-import { RUNS } from '../table-fixtures.js';
+} from '../../../../src/storage/lsm/table/bloom-filter.ts';
+import { RUNS } from '../table-fixtures.ts';
 
 function buildBloomFilter(hashes: Uint32Array, bitsPerRow: number): Uint8Array {
   const filter = new Uint8Array(bloomFilterBytes(hashes.length, bitsPerRow));

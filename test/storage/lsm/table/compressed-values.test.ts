@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Prng } from '../../../../sim/prng.js';
-import { writeUint32 } from '../../../../src/base/bytes.js';
-import { CorruptionError } from '../../../../src/base/errors.js';
-import { Keyring } from '../../../../src/encoding/codec/keyring.js';
-import { Lz4Decoder } from '../../../../src/encoding/codec/lz4-decoder.js';
-import { makeRowKey, RETRIES, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { decodeBlock, locationChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
-import { BLOCK_ENCRYPTED, COMPRESSION_LZ4, COMPRESSION_VALUES } from '../../../../src/storage/lsm/table/format.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { buildTable, readTable, RUNS, sortEntries, type Entry } from '../table-fixtures.js';
-import { documentRecord, lines } from './documents.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { writeUint32 } from '../../../../src/base/bytes.ts';
+import { CorruptionError } from '../../../../src/base/errors.ts';
+import { Keyring } from '../../../../src/encoding/codec/keyring.ts';
+import { Lz4Decoder } from '../../../../src/encoding/codec/lz4-decoder.ts';
+import { makeRowKey, RETRIES, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
+import { decodeBlock, locationChecksum } from '../../../../src/storage/lsm/table/block-codec.ts';
+import { BLOCK_ENCRYPTED, COMPRESSION_LZ4, COMPRESSION_VALUES } from '../../../../src/storage/lsm/table/format.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { buildTable, readTable, RUNS, sortEntries, type Entry } from '../table-fixtures.ts';
+import { documentRecord, lines } from './documents.ts';
 
 const KEYS = directoryKeys(testKey(1));
 const OPTIONS = { blockSizeBytes: 4096, compressValues: true };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Prng } from '../../../../sim/prng.js';
-import { CompressionBackoff } from '../../../../src/storage/lsm/table/compression-backoff.js';
-import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.js';
+import { Prng } from '../../../../sim/prng.ts';
+import { CompressionBackoff } from '../../../../src/storage/lsm/table/compression-backoff.ts';
+import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.ts';
 
 const BLOCK_BYTES = 1024;
 

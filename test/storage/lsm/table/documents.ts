@@ -1,5 +1,5 @@
-import type { Prng } from '../../../../sim/prng.js';
-import { recordHeaderBytes, writeRecordHeader } from '../../../../src/storage/lsm/record.js';
+import type { Prng } from '../../../../sim/prng.ts';
+import { recordHeaderBytes, writeRecordHeader } from '../../../../src/storage/lsm/record.ts';
 
 /** The lines of an order. Their JSON has about this many bytes, and LZ4 halves it. */
 export function lines(prng: Prng, bytes: number): object[] {

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { writeUint32 } from '../../../../src/base/bytes.js';
-import { keyIdText, PLAIN, writeKeyId } from '../../../../src/base/key-id.js';
-import { Prng } from '../../../../sim/prng.js';
-import { ENVELOPE_BYTES } from '../../../../src/encoding/codec/cipher.js';
-import { Keyring, type DirectoryKeys } from '../../../../src/encoding/codec/keyring.js';
-import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.js';
-import { makeRowKey } from '../../../../src/storage/lsm/row-key.js';
+import { writeUint32 } from '../../../../src/base/bytes.ts';
+import { keyIdText, PLAIN, writeKeyId } from '../../../../src/base/key-id.ts';
+import { Prng } from '../../../../sim/prng.ts';
+import { ENVELOPE_BYTES } from '../../../../src/encoding/codec/cipher.ts';
+import { Keyring, type DirectoryKeys } from '../../../../src/encoding/codec/keyring.ts';
+import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.ts';
+import { makeRowKey } from '../../../../src/storage/lsm/row-key.ts';
 import {
   BlockEncoder,
   decodeBlock,
   locationChecksum,
   tableIdentity,
-} from '../../../../src/storage/lsm/table/block-codec.js';
-import { parseFooter } from '../../../../src/storage/lsm/table/footer.js';
+} from '../../../../src/storage/lsm/table/block-codec.ts';
+import { parseFooter } from '../../../../src/storage/lsm/table/footer.ts';
 import {
   BLOCK_TRAILER_BYTES,
   COMPRESSION_LZ4,
@@ -23,11 +23,11 @@ import {
   FOOTER_CHECKSUM_AT,
   FOOTER_KEY_ID_AT,
   FOOTER_VERSION_AT,
-} from '../../../../src/storage/lsm/table/format.js';
-import type { TableOptions } from '../../../../src/storage/lsm/table/table-builder.js';
-import { FOUND, type TableReader } from '../../../../src/storage/lsm/table/table-reader.js';
-import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.js';
-import { buildTable, entries, findRow, readTable, RUNS, smallBlocks, type Entry } from '../table-fixtures.js';
+} from '../../../../src/storage/lsm/table/format.ts';
+import type { TableOptions } from '../../../../src/storage/lsm/table/table-builder.ts';
+import { FOUND, type TableReader } from '../../../../src/storage/lsm/table/table-reader.ts';
+import { directoryKeys, testKey } from '../../../encoding/codec/test-keys.ts';
+import { buildTable, entries, findRow, readTable, RUNS, smallBlocks, type Entry } from '../table-fixtures.ts';
 
 const KEY = testKey(1);
 const KEYS = directoryKeys(KEY);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
-import { LATEST } from '../../../../src/storage/lsm/row-key.js';
-import { GarbageSample } from '../../../../src/storage/lsm/table/garbage-sample.js';
-import { decodeProperties, encodeProperties } from '../../../../src/storage/lsm/table/properties.js';
-import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.js';
+import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.ts';
+import { LATEST } from '../../../../src/storage/lsm/row-key.ts';
+import { GarbageSample } from '../../../../src/storage/lsm/table/garbage-sample.ts';
+import { decodeProperties, encodeProperties } from '../../../../src/storage/lsm/table/properties.ts';
+import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.ts';
 
 function quarterOf(count: number, entry: (i: number) => readonly [bytes: number, garbageFrom: number]): number {
   const sample = new GarbageSample();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RowHashes } from '../../../../src/storage/lsm/table/row-hashes.js';
+import { RowHashes } from '../../../../src/storage/lsm/table/row-hashes.ts';
 
 const CHUNK = 256 * 1024;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LATEST } from '../../../../src/storage/lsm/row-key.js';
-import { countNotAfter, groupSeparators } from '../../../../src/storage/lsm/table/separator-groups.js';
-import { TableIndex, TableIndexBuilder } from '../../../../src/storage/lsm/table/table-index.js';
-import { SimRandom } from '../../../../sim/ports/sim-random.js';
+import { LATEST } from '../../../../src/storage/lsm/row-key.ts';
+import { countNotAfter, groupSeparators } from '../../../../src/storage/lsm/table/separator-groups.ts';
+import { TableIndex, TableIndexBuilder } from '../../../../src/storage/lsm/table/table-index.ts';
+import { SimRandom } from '../../../../sim/ports/sim-random.ts';
 
 interface Place {
   readonly key: Buffer;

@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import type { Block } from '../../../../src/storage/lsm/table/block.js';
-import { compareBytes } from '../../../../src/base/bytes.js';
-import { CairnError, CorruptionError } from '../../../../src/base/errors.js';
-import { Keyring } from '../../../../src/encoding/codec/keyring.js';
-import { LATEST, makeRowKey, readRevisionTrailer } from '../../../../src/storage/lsm/row-key.js';
-import { locationChecksum } from '../../../../src/storage/lsm/table/block-codec.js';
+import type { Block } from '../../../../src/storage/lsm/table/block.ts';
+import { compareBytes } from '../../../../src/base/bytes.ts';
+import { CairnError, CorruptionError } from '../../../../src/base/errors.ts';
+import { Keyring } from '../../../../src/encoding/codec/keyring.ts';
+import { LATEST, makeRowKey, readRevisionTrailer } from '../../../../src/storage/lsm/row-key.ts';
+import { locationChecksum } from '../../../../src/storage/lsm/table/block-codec.ts';
 import {
   FOOTER_BYTES,
   FOOTER_CHECKSUM_AT,
   FOOTER_VERSION_AT,
   type BlockHandle,
-} from '../../../../src/storage/lsm/table/format.js';
-import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.js';
-import { footerRange, metaRanges, parseMeta, parseTableMeta } from '../../../../src/storage/lsm/table/table-meta.js';
-import { ABSENT, BLOCKED, FOUND, TableReader, readBlock } from '../../../../src/storage/lsm/table/table-reader.js';
-import { MergingCursor } from '../../../../src/storage/lsm/cursors/merging-cursor.js';
-import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.js';
+} from '../../../../src/storage/lsm/table/format.ts';
+import { TableBuilder } from '../../../../src/storage/lsm/table/table-builder.ts';
+import { footerRange, metaRanges, parseMeta, parseTableMeta } from '../../../../src/storage/lsm/table/table-meta.ts';
+import { ABSENT, BLOCKED, FOUND, TableReader, readBlock } from '../../../../src/storage/lsm/table/table-reader.ts';
+import { MergingCursor } from '../../../../src/storage/lsm/cursors/merging-cursor.ts';
+import { TableCursor } from '../../../../src/storage/lsm/cursors/table-cursor.ts';
 import {
   buildTable,
   coins,
@@ -33,7 +33,7 @@ import {
   sortEntries,
   findRow,
   type Entry,
-} from '../table-fixtures.js';
+} from '../table-fixtures.ts';
 
 const VALUE = Uint8Array.of(0, 0x7b, 0x7d);
 

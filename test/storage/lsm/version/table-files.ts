@@ -1,5 +1,5 @@
-import type { TableFile } from '../../../../src/storage/lsm/version/table-file.js';
-import { EMPTY_VERSION, MAX_LEVELS, type Version } from '../../../../src/storage/lsm/version/version.js';
+import type { TableFile } from '../../../../src/storage/lsm/version/table-file.ts';
+import { EMPTY_VERSION, MAX_LEVELS, type Version } from '../../../../src/storage/lsm/version/version.ts';
 
 /** A row key of a replica with a number as its user key. */
 export function rowOf(number: number, replicaId = 1): Uint8Array {

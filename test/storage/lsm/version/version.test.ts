@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { AssertionFailure } from '../../../../src/base/assert.js';
-import { CorruptionError } from '../../../../src/base/errors.js';
-import { decodeEdit, encodeEdit } from '../../../../src/storage/lsm/version/edit-codec.js';
+import { AssertionFailure } from '../../../../src/base/assert.ts';
+import { CorruptionError } from '../../../../src/base/errors.ts';
+import { decodeEdit, encodeEdit } from '../../../../src/storage/lsm/version/edit-codec.ts';
 import {
   applyEdit,
   EMPTY_VERSION,
   findTable,
   overlapping,
   snapshotEdit,
-} from '../../../../src/storage/lsm/version/version.js';
-import type { VersionEdit } from '../../../../src/storage/lsm/version/version-edit.js';
-import { rowOf, tableOf, versionOf } from './table-files.js';
+} from '../../../../src/storage/lsm/version/version.ts';
+import type { VersionEdit } from '../../../../src/storage/lsm/version/version-edit.ts';
+import { rowOf, tableOf, versionOf } from './table-files.ts';
 
 const number = fc.maxSafeNat();
 const id = fc.nat(0xffff_ffff);

@@ -3,14 +3,14 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync }
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { claim } from '../../../../src/streams/backup/ownership.js';
-import { claimFolder, FileSender } from '../../../../src/streams/feeds/sinks/file-sender.js';
-import { openTarget } from '../../../../src/platform/backup/open-target.js';
-import { NodeSinks } from '../../../../src/platform/sinks/node-sinks.js';
-import type { FilesSpec } from '../../../../src/ports/sink.js';
-import { temporaryDirectory, until } from '../../../integration/data-directory.js';
-import { PromptClock } from '../../../platform/backup/prompt-clock.js';
-import { failureOf, startReceiver, UNSHOWN } from '../../../platform/sinks/receiver.js';
+import { claim } from '../../../../src/streams/backup/ownership.ts';
+import { claimFolder, FileSender } from '../../../../src/streams/feeds/sinks/file-sender.ts';
+import { openTarget } from '../../../../src/platform/backup/open-target.ts';
+import { NodeSinks } from '../../../../src/platform/sinks/node-sinks.ts';
+import type { FilesSpec } from '../../../../src/ports/sink.ts';
+import { temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { PromptClock } from '../../../platform/backup/prompt-clock.ts';
+import { failureOf, startReceiver, UNSHOWN } from '../../../platform/sinks/receiver.ts';
 
 const OWNER = { clusterId: 'c1', feed: 'orders' };
 const ALL_KEYS = { prefix: '', filter: null };

@@ -6,9 +6,9 @@ import {
   ROTATION_MS,
   showSink,
   type ParsedSink,
-} from '../../../../src/streams/feeds/sinks/sink-spec.js';
-import { NodeRandom } from '../../../../src/platform/node-random.js';
-import type { SinkSpec } from '../../../../src/ports/sink.js';
+} from '../../../../src/streams/feeds/sinks/sink-spec.ts';
+import { NodeRandom } from '../../../../src/platform/node-random.ts';
+import type { SinkSpec } from '../../../../src/ports/sink.ts';
 
 const secretOf = (bytes: number): string => `whsec_${Buffer.alloc(bytes, 'x').toString('base64')}`;
 const HOOK = { type: 'webhook', url: 'https://h.example/a' } as const;

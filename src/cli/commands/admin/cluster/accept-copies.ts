@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import type { Redundancy } from '../../../../base/cluster-json.js';
-import * as calls from '../../../../client/management/calls.js';
-import { acceptanceText, copiesText } from '../../../../client/management/redundancy.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
-import { wholeNumber } from '../../../input/numbers.js';
-import { say, warn, writeRows, type Terminal } from '../../../terminal/output.js';
+import type { Redundancy } from '../../../../base/cluster-json.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { acceptanceText, copiesText } from '../../../../client/management/redundancy.ts';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.ts';
+import { wholeNumber } from '../../../input/numbers.ts';
+import { say, warn, writeRows, type Terminal } from '../../../terminal/output.ts';
 
 export function defineAcceptCopies(cluster: Command, terminal: Terminal): void {
   const command = cluster

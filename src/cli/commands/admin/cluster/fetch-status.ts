@@ -1,12 +1,12 @@
-import type { ClusterStatus, NodeStatuses, ZoneStatus } from '../../../../base/cluster-json.js';
-import { isOldRelease, requireRelease } from '../../../../base/old-release.js';
-import * as calls from '../../../../client/management/calls.js';
-import { NotServingError, UsageError } from '../../../exit-code.js';
-import { AuthError } from '../../../../client/errors.js';
-import { checkRelease, errorOf, nodeUrl, reasonOf, type NodePort } from '../../../connect/call-http.js';
-import { fetchNode } from '../../../connect/fetch-node.js';
-import { MANAGEMENT_PORT, type ManagementPort } from '../../../connect/call-management.js';
-import { overviewOf, type Overview } from './overview.js';
+import type { ClusterStatus, NodeStatuses, ZoneStatus } from '../../../../base/cluster-json.ts';
+import { isOldRelease, requireRelease } from '../../../../base/old-release.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { NotServingError, UsageError } from '../../../exit-code.ts';
+import { AuthError } from '../../../../client/errors.ts';
+import { checkRelease, errorOf, nodeUrl, reasonOf, type NodePort } from '../../../connect/call-http.ts';
+import { fetchNode } from '../../../connect/fetch-node.ts';
+import { MANAGEMENT_PORT, type ManagementPort } from '../../../connect/call-management.ts';
+import { overviewOf, type Overview } from './overview.ts';
 
 /**
  * Asks the nodes at these addresses, each of which asks all others. Several addresses help when the

@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
-import * as calls from '../../../../client/management/calls.js';
+import * as calls from '../../../../client/management/calls.ts';
 import {
   addManagementOptions,
   callManagement,
   fetchCluster,
   requireAdmin,
   type ManagementOptions,
-} from '../../../connect/call-management.js';
-import { UsageError } from '../../../exit-code.js';
-import { say, writeRows, type Terminal } from '../../../terminal/output.js';
+} from '../../../connect/call-management.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { say, writeRows, type Terminal } from '../../../terminal/output.ts';
 
 type Options = ManagementOptions & { readonly unset?: true };
 

@@ -5,8 +5,8 @@ import type {
   PartitionEntry,
   Redundancy,
   ZoneStatus,
-} from '../../../../base/cluster-json.js';
-import type { SplitStatus } from '../../../../base/split-json.js';
+} from '../../../../base/cluster-json.ts';
+import type { SplitStatus } from '../../../../base/split-json.ts';
 
 export interface NodeView extends Omit<NodeEntry, 'storage'> {
   /** Whether the node itself has answered. */

@@ -1,14 +1,14 @@
-import type { NodeEntry, ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
-import type { SplitStatus } from '../../../../base/split-json.js';
-import { durationText } from '../../../../client/management/duration-text.js';
-import { problemsOf } from '../../../../client/management/node-problems.js';
-import { acceptanceText, redundancyProblem } from '../../../../client/management/redundancy.js';
-import { sizeText } from '../../../../client/management/size-text.js';
-import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
-import { encryptionProgress, isBackupPaused } from '../../../../server/api/management/encryption-progress.js';
-import { table } from '../../../terminal/output.js';
-import { NO_BACKUP } from '../../../../base/promotion-json.js';
-import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
+import type { NodeEntry, ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.ts';
+import type { SplitStatus } from '../../../../base/split-json.ts';
+import { durationText } from '../../../../client/management/duration-text.ts';
+import { problemsOf } from '../../../../client/management/node-problems.ts';
+import { acceptanceText, redundancyProblem } from '../../../../client/management/redundancy.ts';
+import { sizeText } from '../../../../client/management/size-text.ts';
+import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.ts';
+import { encryptionProgress, isBackupPaused } from '../../../../server/api/management/encryption-progress.ts';
+import { table } from '../../../terminal/output.ts';
+import { NO_BACKUP } from '../../../../base/promotion-json.ts';
+import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.ts';
 
 const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
 /** The most partitions that are listed without --partitions. */

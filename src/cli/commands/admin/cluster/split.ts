@@ -1,23 +1,23 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
-import { MAX_PARTITIONS, type NodeSplitProgress, type SplitProgress } from '../../../../base/split-json.js';
-import { AuthError, ConflictError } from '../../../../client/errors.js';
-import * as calls from '../../../../client/management/calls.js';
-import { sizeText } from '../../../../client/management/size-text.js';
-import { copiedPercent, describeSplit, partitionCount } from '../../../../client/management/split-text.js';
+import { MAX_PARTITIONS, type NodeSplitProgress, type SplitProgress } from '../../../../base/split-json.ts';
+import { AuthError, ConflictError } from '../../../../client/errors.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { sizeText } from '../../../../client/management/size-text.ts';
+import { copiedPercent, describeSplit, partitionCount } from '../../../../client/management/split-text.ts';
 import {
   addManagementOptions,
   callManagement,
   fetchCluster,
   requireAdmin,
   type ManagementOptions,
-} from '../../../connect/call-management.js';
-import { messageOf, NotServingError, UsageError } from '../../../exit-code.js';
-import { wholeNumber } from '../../../input/numbers.js';
-import { say, table, write, type Terminal } from '../../../terminal/output.js';
-import { startProgress, type Progress } from '../../../terminal/progress.js';
-import { confirm } from '../../../terminal/questions.js';
-import { splitLines } from './render.js';
+} from '../../../connect/call-management.ts';
+import { messageOf, NotServingError, UsageError } from '../../../exit-code.ts';
+import { wholeNumber } from '../../../input/numbers.ts';
+import { say, table, write, type Terminal } from '../../../terminal/output.ts';
+import { startProgress, type Progress } from '../../../terminal/progress.ts';
+import { confirm } from '../../../terminal/questions.ts';
+import { splitLines } from './render.ts';
 
 type Options = ManagementOptions & {
   readonly partitions?: number;

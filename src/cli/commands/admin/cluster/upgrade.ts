@@ -1,16 +1,16 @@
 import type { Command } from 'commander';
-import { ConflictError } from '../../../../client/errors.js';
-import * as calls from '../../../../client/management/calls.js';
-import { say, writeRows, type Terminal } from '../../../terminal/output.js';
-import { confirm, requireYesOrTerminal } from '../../../terminal/questions.js';
+import { ConflictError } from '../../../../client/errors.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { say, writeRows, type Terminal } from '../../../terminal/output.ts';
+import { confirm, requireYesOrTerminal } from '../../../terminal/questions.ts';
 import {
   addManagementOptions,
   callManagement,
   requireAdmin,
   type ManagementOptions,
-} from '../../../connect/call-management.js';
-import { fetchOverview } from './fetch-status.js';
-import { upgradeState } from './overview.js';
+} from '../../../connect/call-management.ts';
+import { fetchOverview } from './fetch-status.ts';
+import { upgradeState } from './overview.ts';
 
 type Options = ManagementOptions & { readonly yes?: true };
 

@@ -1,16 +1,16 @@
 import type { Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
-import type { IntegrityJson, VerificationJson } from '../../../../base/integrity-json.js';
-import { AuthError } from '../../../../client/errors.js';
-import * as calls from '../../../../client/management/calls.js';
-import { problemsOf } from '../../../../client/management/node-problems.js';
-import { sizeText } from '../../../../client/management/size-text.js';
+import type { IntegrityJson, VerificationJson } from '../../../../base/integrity-json.ts';
+import { AuthError } from '../../../../client/errors.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { problemsOf } from '../../../../client/management/node-problems.ts';
+import { sizeText } from '../../../../client/management/size-text.ts';
 import {
   callManagement,
   fetchCluster,
   requireAdmin,
   type ManagementOptions,
-} from '../../../connect/call-management.js';
+} from '../../../connect/call-management.ts';
 import {
   EXIT_CODES,
   exitCodeOf,
@@ -18,9 +18,9 @@ import {
   NotFoundError,
   NotServingError,
   ReportedError,
-} from '../../../exit-code.js';
-import { say, writeRows, type Terminal } from '../../../terminal/output.js';
-import { startProgress } from '../../../terminal/progress.js';
+} from '../../../exit-code.ts';
+import { say, writeRows, type Terminal } from '../../../terminal/output.ts';
+import { startProgress } from '../../../terminal/progress.ts';
 
 const POLL_MS = 250;
 /** A verification may take hours, so a short outage must not end the wait. */

@@ -1,8 +1,8 @@
 import { Writable } from 'node:stream';
 import type { Command } from 'commander';
-import { fetchCluster, type ManagementOptions } from '../../../connect/call-management.js';
-import type { Terminal } from '../../../terminal/output.js';
-import type { Candidate } from './candidates.js';
+import { fetchCluster, type ManagementOptions } from '../../../connect/call-management.ts';
+import type { Terminal } from '../../../terminal/output.ts';
+import type { Candidate } from './candidates.ts';
 
 /** The shell waits for the answer. */
 const TIMEOUT_MS = 1000;

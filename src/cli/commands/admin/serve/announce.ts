@@ -1,9 +1,9 @@
-import type { Logger } from '../../../../base/logger.js';
-import { addressText } from '../../../../replication/cluster/members/members.js';
-import { defaultSizes, neededBytes, type Machine } from '../../../../server/config/default-sizes.js';
-import type { Config } from '../../../../server/config/options.js';
-import type { RunningNode } from '../../../../main.js';
-import { readyText, waitingText } from './welcome.js';
+import type { Logger } from '../../../../base/logger.ts';
+import { addressText } from '../../../../replication/cluster/members/members.ts';
+import { defaultSizes, neededBytes, type Machine } from '../../../../server/config/default-sizes.ts';
+import type { Config } from '../../../../server/config/options.ts';
+import type { RunningNode } from '../../../../main.ts';
+import { readyText, waitingText } from './welcome.ts';
 
 const READY_POLL_MS = 50;
 

@@ -1,7 +1,7 @@
 import type { Logger } from 'pino';
-import type { LogLevel } from '../../../../server/config/options.js';
-import { neverBlock, openLineOutput, type LineOutput } from '../../../../platform/process/line-output.js';
-import { harmless } from '../../../terminal/terminal-guard.js';
+import type { LogLevel } from '../../../../server/config/options.ts';
+import { neverBlock, openLineOutput, type LineOutput } from '../../../../platform/process/line-output.ts';
+import { harmless } from '../../../terminal/terminal-guard.ts';
 
 const JSON_STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/g;
 

@@ -1,9 +1,9 @@
 // The lines that a node prints on a terminal when it starts: its addresses, and a command to try.
 
-import { isAllAddresses } from '../../../../base/host-name.js';
-import type { RunningNode } from '../../../../main.js';
-import { addressText } from '../../../../replication/cluster/members/members.js';
-import type { Config } from '../../../../server/config/options.js';
+import { isAllAddresses } from '../../../../base/host-name.ts';
+import type { RunningNode } from '../../../../main.ts';
+import { addressText } from '../../../../replication/cluster/members/members.ts';
+import type { Config } from '../../../../server/config/options.ts';
 
 type Ports = Pick<RunningNode, 'httpPort' | 'managementPort' | 'clientPort' | 'etcdPort'>;
 

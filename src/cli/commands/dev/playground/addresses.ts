@@ -5,7 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server } from 'node:net';
-import { UsageError } from '../../../exit-code.js';
+import { UsageError } from '../../../exit-code.ts';
 
 export const PORT_NAMES = ['http', 'management', 'client', 'peer'] as const;
 export type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>> & { readonly etcd?: number };

@@ -1,11 +1,11 @@
-import { shellWord } from '../../../../encoding/text/shell-word.js';
-import * as calls from '../../../../client/management/calls.js';
-import { callManagement } from '../../../connect/call-management.js';
-import { readToken } from '../../../connect/token-option.js';
-import { HOST } from './addresses.js';
-import type { Home } from './home.js';
-import type { PlaygroundNode } from './playground.js';
-import type { Administrator } from './secure.js';
+import { shellWord } from '../../../../encoding/text/shell-word.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { callManagement } from '../../../connect/call-management.ts';
+import { readToken } from '../../../connect/token-option.ts';
+import { HOST } from './addresses.ts';
+import type { Home } from './home.ts';
+import type { PlaygroundNode } from './playground.ts';
+import type { Administrator } from './secure.ts';
 
 const TIMEOUT_MS = 30_000;
 

@@ -1,12 +1,12 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { makeDirectoryDurablySync } from '../../../../ports/file-io.js';
-import { DataDirectoryLock } from '../../../../platform/disk/data-directory-lock.js';
-import { NodeSyncDisk } from '../../../../platform/disk/node-disk.js';
-import { UsageError } from '../../../exit-code.js';
-import { addEtcdPorts, checkPorts, choosePorts, claimPort, PORT_NAMES, USUAL_CLAIM, type Ports } from './addresses.js';
-import { checkNodesFor } from './zones.js';
+import { makeDirectoryDurablySync } from '../../../../ports/file-io.ts';
+import { DataDirectoryLock } from '../../../../platform/disk/data-directory-lock.ts';
+import { NodeSyncDisk } from '../../../../platform/disk/node-disk.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { addEtcdPorts, checkPorts, choosePorts, claimPort, PORT_NAMES, USUAL_CLAIM, type Ports } from './addresses.ts';
+import { checkNodesFor } from './zones.ts';
 
 const PLAN_FILE = 'playground.json';
 

@@ -3,7 +3,7 @@ import { createWriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { finished } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
-import { STOP_WITH_PARENT } from '../../admin/serve-command.js';
+import { STOP_WITH_PARENT } from '../../admin/serve-command.ts';
 
 const CAIRN = fileURLToPath(new URL('../../../cairn.js', import.meta.url));
 const LAST_LINES = 10;

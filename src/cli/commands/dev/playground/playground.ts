@@ -1,14 +1,14 @@
 import { setTimeout as after } from 'node:timers/promises';
-import { shellWord } from '../../../../encoding/text/shell-word.js';
-import type { ClusterStatus } from '../../../../base/cluster-json.js';
-import { OPTIONS } from '../../../../server/config/options.js';
-import { commandName } from '../../../command-name.js';
-import { fetchNode } from '../../../connect/fetch-node.js';
-import { HOST } from './addresses.js';
-import type { Home } from './home.js';
-import { NodeProcess } from './node-process.js';
-import { caFileOf, tlsFlags } from './secure.js';
-import { isSpread } from './zones.js';
+import { shellWord } from '../../../../encoding/text/shell-word.ts';
+import type { ClusterStatus } from '../../../../base/cluster-json.ts';
+import { OPTIONS } from '../../../../server/config/options.ts';
+import { commandName } from '../../../command-name.ts';
+import { fetchNode } from '../../../connect/fetch-node.ts';
+import { HOST } from './addresses.ts';
+import type { Home } from './home.ts';
+import { NodeProcess } from './node-process.ts';
+import { caFileOf, tlsFlags } from './secure.ts';
+import { isSpread } from './zones.ts';
 
 const READY_LIMIT_MS = 60_000;
 const READY_POLL_MS = 100;

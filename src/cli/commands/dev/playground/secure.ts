@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { makePrivateDirectory } from '../../../../platform/disk/user-files.js';
-import * as calls from '../../../../client/management/calls.js';
-import { callManagement } from '../../../connect/call-management.js';
-import { replaceFile } from '../../../connect/replace-file.js';
-import { readToken } from '../../../connect/token-option.js';
-import { HOST } from './addresses.js';
-import type { Home } from './home.js';
+import { makePrivateDirectory } from '../../../../platform/disk/user-files.ts';
+import * as calls from '../../../../client/management/calls.ts';
+import { callManagement } from '../../../connect/call-management.ts';
+import { replaceFile } from '../../../connect/replace-file.ts';
+import { readToken } from '../../../connect/token-option.ts';
+import { HOST } from './addresses.ts';
+import type { Home } from './home.ts';
 
 /** How to get into a playground with --secure. */
 export interface Administrator {
@@ -46,7 +46,7 @@ export function tlsFlags(home: Home, nodeId: string): string[] {
 
 /** The authority stays, as a browser may trust it. The other certificates are new for each run. */
 export async function makeCertificates(home: Home): Promise<void> {
-  const { makeAuthority, makeNodeCertificate, makeUserCertificate } = await import('../../admin/make-certificate.js');
+  const { makeAuthority, makeNodeCertificate, makeUserCertificate } = await import('../../admin/make-certificate.ts');
   const save = (name: string, { key, cert }: { key: string; cert: string }): void => {
     replaceFile(certificateFile(home, `${name}.key`), key);
     writeFileSync(certificateFile(home, `${name}.crt`), cert);

@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from 'commander';
-import type { ClusterStatus } from '../../../../base/cluster-json.js';
-import { OPTIONS } from '../../../../server/config/options.js';
-import { messageOf, UsageError } from '../../../exit-code.js';
+import type { ClusterStatus } from '../../../../base/cluster-json.ts';
+import { OPTIONS } from '../../../../server/config/options.ts';
+import { messageOf, UsageError } from '../../../exit-code.ts';
 
 /** With fewer zones or replicas, no placement survives the loss of any zone. */
 const MIN_SPREAD = 3;

@@ -1,11 +1,11 @@
 // Makes the keys and leases of the target equal to those of the source.
 
-import { compareBytes } from '../../../../base/bytes.js';
-import { MAX_LEASES } from '../../../../database/commands/etcd/leases.js';
-import { EVENT_TYPE, type Event, type KeyValue } from '../../../../encoding/codec/etcd-messages.js';
-import { UsageError } from '../../../exit-code.js';
-import type { EtcdSource } from './source.js';
-import { quotedKey, type Target } from './target.js';
+import { compareBytes } from '../../../../base/bytes.ts';
+import { MAX_LEASES } from '../../../../database/commands/etcd/leases.ts';
+import { EVENT_TYPE, type Event, type KeyValue } from '../../../../encoding/codec/etcd-messages.ts';
+import { UsageError } from '../../../exit-code.ts';
+import type { EtcdSource } from './source.ts';
+import { quotedKey, type Target } from './target.ts';
 
 const CALLS_AT_ONCE = 500;
 

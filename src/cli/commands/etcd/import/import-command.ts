@@ -1,18 +1,18 @@
 import { Option, type Command } from 'commander';
-import { ETCD_KEYS, ETCD_LEASES } from '../../../../base/etcd-keys.js';
-import type { CairnClient } from '../../../../client/index.js';
+import { ETCD_KEYS, ETCD_LEASES } from '../../../../base/etcd-keys.ts';
+import type { CairnClient } from '../../../../client/index.ts';
 import {
   addConnectionOptions,
   addOutputOption,
   type ConnectionOptions,
   type OutputOptions,
-} from '../../../connect/connection-options.js';
-import { withClient } from '../../../connect/connection.js';
-import { say, writeOutcome, type Terminal } from '../../../terminal/output.js';
-import { abortImport, ImportRun } from './import-run.js';
-import { addSourceOptions, readSourceAccess, type SourceFlags } from './source-options.js';
-import { EtcdSource } from './source.js';
-import { Target } from './target.js';
+} from '../../../connect/connection-options.ts';
+import { withClient } from '../../../connect/connection.ts';
+import { say, writeOutcome, type Terminal } from '../../../terminal/output.ts';
+import { abortImport, ImportRun } from './import-run.ts';
+import { addSourceOptions, readSourceAccess, type SourceFlags } from './source-options.ts';
+import { EtcdSource } from './source.ts';
+import { Target } from './target.ts';
 
 interface ImportOptions extends ConnectionOptions, OutputOptions, SourceFlags {
   readonly finish?: true;

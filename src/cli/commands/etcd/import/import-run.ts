@@ -2,16 +2,16 @@
 // any interruption. Following only reduces the work of `--finish`, which compares all keys itself.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ConflictError } from '../../../../client/errors.js';
-import { NO_LEASE } from '../../../../database/commands/etcd/layout.js';
-import { EVENT_TYPE, type Event } from '../../../../encoding/codec/etcd-messages.js';
-import { say, type Terminal } from '../../../terminal/output.js';
-import { startProgress } from '../../../terminal/progress.js';
-import { throwUnless } from '../keyspace-calls.js';
-import { applyEvents, copyKeys, copyLeases, dropLeases, listLeases } from './copy.js';
-import { sourcePages } from './source-pages.js';
-import { CompactedError, type EtcdSource } from './source.js';
-import { quotedKey, type Target } from './target.js';
+import { ConflictError } from '../../../../client/errors.ts';
+import { NO_LEASE } from '../../../../database/commands/etcd/layout.ts';
+import { EVENT_TYPE, type Event } from '../../../../encoding/codec/etcd-messages.ts';
+import { say, type Terminal } from '../../../terminal/output.ts';
+import { startProgress } from '../../../terminal/progress.ts';
+import { throwUnless } from '../keyspace-calls.ts';
+import { applyEvents, copyKeys, copyLeases, dropLeases, listLeases } from './copy.ts';
+import { sourcePages } from './source-pages.ts';
+import { CompactedError, type EtcdSource } from './source.ts';
+import { quotedKey, type Target } from './target.ts';
 
 const POLL_MS = 1000;
 const REPORT_MS = 10_000;

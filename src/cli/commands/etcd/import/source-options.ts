@@ -1,12 +1,12 @@
 import { createSecureContext, type ConnectionOptions } from 'node:tls';
 import type { Command } from 'commander';
-import { rereader } from '../../../../platform/disk/user-text.js';
-import { firstRemote } from '../../../../base/host-name.js';
-import { readPasswordFile } from '../../../../platform/secrets/password-file.js';
-import { readPem } from '../../../connect/fetch-node.js';
-import { messageOf, UsageError } from '../../../exit-code.js';
-import type { Terminal } from '../../../terminal/output.js';
-import { readCurrentPassword } from '../../../terminal/questions.js';
+import { rereader } from '../../../../platform/disk/user-text.ts';
+import { firstRemote } from '../../../../base/host-name.ts';
+import { readPasswordFile } from '../../../../platform/secrets/password-file.ts';
+import { readPem } from '../../../connect/fetch-node.ts';
+import { messageOf, UsageError } from '../../../exit-code.ts';
+import type { Terminal } from '../../../terminal/output.ts';
+import { readCurrentPassword } from '../../../terminal/questions.ts';
 
 export interface SourceFlags {
   readonly from?: string;

@@ -2,12 +2,12 @@
 // therefore take quadratic time. So when much of a range remains, the range is split at the end of each prefix that the
 // keys of the last page share. How often etcd visits a key then depends on the key's length, not on the number of keys.
 
-import { compareBytes } from '../../../../base/bytes.js';
-import { CairnError } from '../../../../base/errors.js';
-import { immediateSuccessor, successorOfPrefix } from '../../../../base/key-ranges.js';
-import { keyValueBytes } from '../../../../database/commands/etcd/selection.js';
-import type { KeySpan, KeyValue, RangeResponse } from '../../../../encoding/codec/etcd-messages.js';
-import { EVERY_KEY } from './source.js';
+import { compareBytes } from '../../../../base/bytes.ts';
+import { CairnError } from '../../../../base/errors.ts';
+import { immediateSuccessor, successorOfPrefix } from '../../../../base/key-ranges.ts';
+import { keyValueBytes } from '../../../../database/commands/etcd/selection.ts';
+import type { KeySpan, KeyValue, RangeResponse } from '../../../../encoding/codec/etcd-messages.ts';
+import { EVERY_KEY } from './source.ts';
 
 const [FIRST_PAGE_KEYS, MAX_PAGE_KEYS] = [16, 500];
 const PAGE_BYTES = 4 << 20;

@@ -2,7 +2,7 @@
 // member and the expiry of a token: each retry connects to the next URL, and logs in again.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Event, KeySpan } from '../../../../encoding/codec/etcd-messages.js';
+import type { Event, KeySpan } from '../../../../encoding/codec/etcd-messages.ts';
 import {
   connectGrpc,
   GrpcClient,
@@ -10,10 +10,10 @@ import {
   type CallOptions,
   type RequestOf,
   type ResponseOf,
-} from '../../../../platform/grpc/grpc-client.js';
-import { GRPC_CODES } from '../../../../ports/grpc.js';
-import { CredentialsError, messageOf, NotServingError, UsageError } from '../../../exit-code.js';
-import type { SourceAccess } from './source-options.js';
+} from '../../../../platform/grpc/grpc-client.ts';
+import { GRPC_CODES } from '../../../../ports/grpc.ts';
+import { CredentialsError, messageOf, NotServingError, UsageError } from '../../../exit-code.ts';
+import type { SourceAccess } from './source-options.ts';
 
 const METHODS = {
   Authenticate: ['/etcdserverpb.Auth/Authenticate', 'AuthenticateRequest', 'AuthenticateResponse'],

@@ -1,29 +1,29 @@
 // The closed keyspace that one run of an import writes.
 
 import { randomBytes } from 'node:crypto';
-import { ETCD_KEYS, ETCD_LEASES } from '../../../../base/etcd-keys.js';
-import { ClientError } from '../../../../client/errors.js';
-import type { CairnClient } from '../../../../client/index.js';
+import { ETCD_KEYS, ETCD_LEASES } from '../../../../base/etcd-keys.ts';
+import { ClientError } from '../../../../client/errors.ts';
+import type { CairnClient } from '../../../../client/index.ts';
 import {
   ALL_ETCD_KEYS,
   etcdKeyOf,
   leaseIdOf,
   MAX_ETCD_KEY_BYTES,
   valueToStore,
-} from '../../../../database/commands/etcd/layout.js';
-import { MIN_LEASE_SECONDS } from '../../../../database/commands/etcd/leases.js';
+} from '../../../../database/commands/etcd/layout.ts';
+import { MIN_LEASE_SECONDS } from '../../../../database/commands/etcd/leases.ts';
 import {
   IMPORT_ACTION,
   type EtcdResult,
   type EtcdWrite,
   type KeyValue,
   type LeaseId,
-} from '../../../../encoding/codec/etcd-messages.js';
-import type { Fields } from '../../../../encoding/codec/etcd-protocol.js';
-import { UsageError } from '../../../exit-code.js';
-import { keyCell } from '../../../terminal/output.js';
-import { presentKeys } from '../../backup/present-keys.js';
-import { enableKeyspace, throwUnless, writeEtcd } from '../keyspace-calls.js';
+} from '../../../../encoding/codec/etcd-messages.ts';
+import type { Fields } from '../../../../encoding/codec/etcd-protocol.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { keyCell } from '../../../terminal/output.ts';
+import { presentKeys } from '../../backup/present-keys.ts';
+import { enableKeyspace, throwUnless, writeEtcd } from '../keyspace-calls.ts';
 
 const MAX_SHOWN_KEY_LENGTH = 200;
 

@@ -1,9 +1,9 @@
 // Where the cells of a row go in its value. A user who types `address.city` for a column will type
 // the same in a query, where a dot goes into an object. So that column is nested, and with it the
 // other columns of `address`. Any other column is a member with the name that the header has.
-import { pointerTo } from '../../../../encoding/json/pointer.js';
-import { columnOf, nameList } from '../table/layout.js';
-import type { Source } from './format.js';
+import { pointerTo } from '../../../../encoding/json/pointer.ts';
+import { columnOf, nameList } from '../table/layout.ts';
+import type { Source } from './format.ts';
 
 export type Path = readonly string[];
 /** Makes JSON text from the cells of a row. */

@@ -2,12 +2,12 @@
  * `consul kv export` prints [{"key","flags","value"}], with each key as text and each value in
  * base64.
  */
-import { END } from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import { base64Member, foreignItems, type ReadEntry } from './foreign-value.js';
-import type { Item, Source } from './format.js';
-import { excerpt, stringOf } from './json-members.js';
-import { JsonStream } from './json-stream.js';
+import { END } from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { base64Member, foreignItems, type ReadEntry } from './foreign-value.ts';
+import type { Item, Source } from './format.ts';
+import { excerpt, stringOf } from './json-members.ts';
+import { JsonStream } from './json-stream.ts';
 
 /** Consul Enterprise adds these. */
 const SCOPES = ['namespace', 'partition'];

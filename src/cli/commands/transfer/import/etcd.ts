@@ -3,11 +3,11 @@
  * {"header":{...},"kvs":[{"key","value","lease",...}],"more":true,"count":2}, with keys and values
  * in base64. It leaves out each member that is empty, 0 or false.
  */
-import { END } from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import { base64Member, foreignItems, type ReadEntry } from './foreign-value.js';
-import type { Item, ReadOptions, Source } from './format.js';
-import { checked, JsonStream } from './json-stream.js';
+import { END } from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { base64Member, foreignItems, type ReadEntry } from './foreign-value.ts';
+import type { Item, ReadOptions, Source } from './format.ts';
+import { checked, JsonStream } from './json-stream.ts';
 
 export const ETCD_MEMBERS: ReadonlySet<string> = new Set(['header', 'kvs', 'more', 'count']);
 const NO_BYTES = Buffer.alloc(0);

@@ -1,12 +1,12 @@
 // An import skips an item that has expired, so an old export leaves alone a key that was renewed since. But the later
 // item of a key wins: if an earlier item has written the key, the expired item must delete it.
 
-import { epochMsOf } from '../../../../client/fields.js';
-import { UsageError } from '../../../exit-code.js';
-import { keyBytesOf } from '../operation-sender.js';
-import { PlainLine } from '../plain-line.js';
-import { positionText, type Item, type Source } from './format.js';
-import { SeenKeys } from './seen-keys.js';
+import { epochMsOf } from '../../../../client/fields.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { keyBytesOf } from '../operation-sender.ts';
+import { PlainLine } from '../plain-line.ts';
+import { positionText, type Item, type Source } from './format.ts';
+import { SeenKeys } from './seen-keys.ts';
 
 /** Reads all items of a file from its first line. */
 type ReadAgain = () => AsyncIterable<readonly Item[]>;

@@ -2,11 +2,11 @@
 // query such a wrapper is an ordinary object, so a range or a sum misses it. `--extended-json unwrap` replaces wrappers
 // by strings and numbers. It edits the text, because parsing the value would round its long numbers.
 
-import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
-import { JsonText } from '../../../../encoding/json/json-text.js';
-import { positionText, type Item, type ReadOptions, type Source } from './format.js';
-import { excerpt, stringOf } from './json-members.js';
-import { wrappedText } from './record-key.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.ts';
+import { JsonText } from '../../../../encoding/json/json-text.ts';
+import { positionText, type Item, type ReadOptions, type Source } from './format.ts';
+import { excerpt, stringOf } from './json-members.ts';
+import { wrappedText } from './record-key.ts';
 
 interface Wrapper {
   readonly type: string;

@@ -1,10 +1,10 @@
 /** etcd and Consul store bytes without a content type, and print them in base64. */
-import { fromBase64 } from '../../../../encoding/codec/base64.js';
-import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
-import { UsageError } from '../../../exit-code.js';
-import { positionText, type Item, type Source } from './format.js';
-import { excerpt, membersOf, stringOf } from './json-members.js';
-import { inPiece, type JsonStream } from './json-stream.js';
+import { fromBase64 } from '../../../../encoding/codec/base64.ts';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { positionText, type Item, type Source } from './format.ts';
+import { excerpt, membersOf, stringOf } from './json-members.ts';
+import { inPiece, type JsonStream } from './json-stream.ts';
 
 /** Returns the key and the value of an entry, or null for one that is left out. */
 export type ReadEntry = (

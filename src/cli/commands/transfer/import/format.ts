@@ -1,6 +1,6 @@
-import { revisionAtMs } from '../../../../base/times.js';
-import type { Line } from '../operation-sender.js';
-import type { Decimal } from '../table/column-type.js';
+import { revisionAtMs } from '../../../../base/times.ts';
+import type { Line } from '../operation-sender.ts';
+import type { Decimal } from '../table/column-type.ts';
 
 /** One key of a file. `number` is the line in which it begins, and `bytes` about its size. */
 export interface Item extends Line {

@@ -1,8 +1,8 @@
-import { readConsul } from './consul.js';
-import { readEtcdDump } from './etcd.js';
-import type { Format, Item, ReadOptions, Source } from './format.js';
-import { readArray, readObject } from './json-collections.js';
-import { readJsonLines } from './json-lines.js';
+import { readConsul } from './consul.ts';
+import { readEtcdDump } from './etcd.ts';
+import type { Format, Item, ReadOptions, Source } from './format.ts';
+import { readArray, readObject } from './json-collections.ts';
+import { readJsonLines } from './json-lines.ts';
 
 const TABLE_OPTIONS = ['key', 'decimal', 'text', 'json', 'number', 'columns', 'literalQuotes'] as const;
 
@@ -19,7 +19,7 @@ export const FORMATS = {
 
 /** Loads the parser of tables only for a table. */
 async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
-  yield* (await import('./table.js')).readTable(source, options);
+  yield* (await import('./table.ts')).readTable(source, options);
 }
 
 export type FormatName = keyof typeof FORMATS;

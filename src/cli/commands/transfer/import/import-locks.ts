@@ -1,15 +1,15 @@
 // An import skips each line whose key is a lock in the file, or in the cluster (rule imports-leave-locks).
 
-import { equalRanges } from '../../../../base/bytes.js';
-import { AuthError, type CairnClient } from '../../../../client/index.js';
-import { FileLocks, lockKindOf, type Leases } from '../../../../encoding/import/lock-names.js';
-import { say, type Terminal } from '../../../terminal/output.js';
-import { KeyCount } from '../../backup/conditional-writes.js';
-import { KEYS_PER_READ, LockFilter, readLeases } from '../../backup/lock-filter.js';
-import { sayKeys, sayLocks } from '../../backup/restore-report.js';
-import { keyBytesOf } from '../operation-sender.js';
-import { PlainLine } from '../plain-line.js';
-import type { Item } from './format.js';
+import { equalRanges } from '../../../../base/bytes.ts';
+import { AuthError, type CairnClient } from '../../../../client/index.ts';
+import { FileLocks, lockKindOf, type Leases } from '../../../../encoding/import/lock-names.ts';
+import { say, type Terminal } from '../../../terminal/output.ts';
+import { KeyCount } from '../../backup/conditional-writes.ts';
+import { KEYS_PER_READ, LockFilter, readLeases } from '../../backup/lock-filter.ts';
+import { sayKeys, sayLocks } from '../../backup/restore-report.ts';
+import { keyBytesOf } from '../operation-sender.ts';
+import { PlainLine } from '../plain-line.ts';
+import type { Item } from './format.ts';
 
 /** The keys of all locks and leases begin in one of these ways. */
 const KEY_STARTS = ['lock:{', 'lock-queue:{', 'leases{etcd}', '{etcd}'].map((text) => Buffer.from(text));

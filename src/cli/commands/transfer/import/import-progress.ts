@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
-import type { Terminal } from '../../../terminal/output.js';
-import { startProgress, type Progress } from '../../../terminal/progress.js';
+import type { Terminal } from '../../../terminal/output.ts';
+import { startProgress, type Progress } from '../../../terminal/progress.ts';
 
 /** The display reappears with the next key after `stop`, so a warning can be printed on a line of its own. */
 export interface ImportProgress extends Progress {

@@ -2,12 +2,12 @@
  * A file that is one JSON array of items, or one object of keys. Neither is ever in memory as a
  * whole.
  */
-import { END } from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import type { Item, ReadOptions, Source } from './format.js';
-import { itemOf, itemParser, jsonPut } from './json-items.js';
-import { checked, inPiece, JsonStream, mistakeIn } from './json-stream.js';
-import { listsAt, recordIn } from './record-lists.js';
+import { END } from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import type { Item, ReadOptions, Source } from './format.ts';
+import { itemOf, itemParser, jsonPut } from './json-items.ts';
+import { checked, inPiece, JsonStream, mistakeIn } from './json-stream.ts';
+import { listsAt, recordIn } from './record-lists.ts';
 
 export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {
   const json = new JsonStream(source.chunks);

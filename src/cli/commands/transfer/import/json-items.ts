@@ -9,14 +9,14 @@ import {
   type ExportEnd,
   type LinePut,
   type OperationLine,
-} from '../../../../streams/backup/format/line-reader.js';
-import { CairnError } from '../../../../base/errors.js';
-import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
-import { UsageError } from '../../../exit-code.js';
-import { isCairnRevision, type Item, type ReadOptions, type Source } from './format.js';
-import { membersOf } from './json-members.js';
-import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
-import { recordKeys, type KeyOfRecord } from './record-key.js';
+} from '../../../../streams/backup/format/line-reader.ts';
+import { CairnError } from '../../../../base/errors.ts';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { isCairnRevision, type Item, type ReadOptions, type Source } from './format.ts';
+import { membersOf } from './json-members.ts';
+import { mistakeIn, withoutLayout, type Piece } from './json-stream.ts';
+import { recordKeys, type KeyOfRecord } from './record-key.ts';
 
 export interface RecordPiece extends Piece {
   /** The member `_id` beside the record. Elasticsearch keeps the id of a document outside of its `_source`. */

@@ -1,14 +1,14 @@
 /**
  * JSON objects one after the other, each in one line or pretty-printed. An export is such a file.
  */
-import { END, OPEN_BRACE } from '../../../../encoding/import/json-splitter.js';
-import { UsualPutReader } from '../../../../streams/backup/format/usual-put.js';
-import { UsageError } from '../../../exit-code.js';
-import { PlainLine } from '../plain-line.js';
-import type { Item, ReadOptions, Source } from './format.js';
-import { itemOf, itemParser, type ParseItem } from './json-items.js';
-import { JsonStream, type Piece } from './json-stream.js';
-import { KeyTemplate } from './key-template.js';
+import { END, OPEN_BRACE } from '../../../../encoding/import/json-splitter.ts';
+import { UsualPutReader } from '../../../../streams/backup/format/usual-put.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { PlainLine } from '../plain-line.ts';
+import type { Item, ReadOptions, Source } from './format.ts';
+import { itemOf, itemParser, type ParseItem } from './json-items.ts';
+import { JsonStream, type Piece } from './json-stream.ts';
+import { KeyTemplate } from './key-template.ts';
 
 /** How the last line of an export begins. No operation has this member. */
 const EXPORT_END = Buffer.from('{"done":');

@@ -1,5 +1,5 @@
-import { CairnError } from '../../../../base/errors.js';
-import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
+import { CairnError } from '../../../../base/errors.ts';
+import { JsonScanner } from '../../../../encoding/codec/json-scan.ts';
 
 export const MAX_NAMED_MEMBERS = 20;
 

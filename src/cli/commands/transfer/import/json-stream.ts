@@ -1,8 +1,8 @@
 // Splits and validates JSON for `cairn import`, and gives each error its position in the file.
 
-import { parseJsonString } from '../../../../base/chosen-names.js';
-import { CairnError } from '../../../../base/errors.js';
-import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
+import { parseJsonString } from '../../../../base/chosen-names.ts';
+import { CairnError } from '../../../../base/errors.ts';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.ts';
 import {
   BACKSLASH,
   CUT_OFF,
@@ -11,9 +11,9 @@ import {
   QUOTE,
   SPACE,
   type Piece as PieceOf,
-} from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import { positionText } from './format.js';
+} from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { positionText } from './format.ts';
 
 export type Piece = PieceOf<Buffer>;
 

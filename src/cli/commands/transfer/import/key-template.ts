@@ -1,4 +1,4 @@
-import { UsageError } from '../../../exit-code.js';
+import { UsageError } from '../../../exit-code.ts';
 
 /** What stands between braces in a template. */
 export interface KeyMember {

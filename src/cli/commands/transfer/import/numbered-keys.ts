@@ -1,13 +1,13 @@
 // {#row} counts from 1 in every file, so a second file with the same --key would replace the records of the first. Such
 // an import therefore stops at a key that exists with another value. A repeated import finds equal values, and passes.
 
-import type { CairnClient } from '../../../../client/index.js';
-import { UsageError } from '../../../exit-code.js';
-import { keyCell, warn, type Terminal } from '../../../terminal/output.js';
-import { entriesOf, KEYS_PER_READ } from '../../backup/lock-filter.js';
-import { keyBytesOf } from '../operation-sender.js';
-import { positionText, type Item } from './format.js';
-import { grouped, nullIfForbidden } from './import-locks.js';
+import type { CairnClient } from '../../../../client/index.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { keyCell, warn, type Terminal } from '../../../terminal/output.ts';
+import { entriesOf, KEYS_PER_READ } from '../../backup/lock-filter.ts';
+import { keyBytesOf } from '../operation-sender.ts';
+import { positionText, type Item } from './format.ts';
+import { grouped, nullIfForbidden } from './import-locks.ts';
 
 type Pages = AsyncIterable<readonly Item[]>;
 

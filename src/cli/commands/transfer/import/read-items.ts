@@ -3,19 +3,19 @@
  * holds for all formats.
  */
 import { stat } from 'node:fs/promises';
-import { uncheckedUtf8Chunks, utf8Chunks } from '../../../../platform/disk/user-text.js';
-import { UsageError } from '../../../exit-code.js';
-import { sourceName, unpacked } from '../../../input/input.js';
-import { keyBytesOf } from '../operation-sender.js';
-import { keyCell, say, warn, type Terminal } from '../../../terminal/output.js';
-import { ExpiredItems } from './expired-items.js';
-import { extendedJsonStep } from './extended-json.js';
-import { positionText, type Format, type Item, type ReadOptions, type Source } from './format.js';
-import { FORMATS, type FormatName } from './formats.js';
-import type { ImportProgress } from './import-progress.js';
-import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.js';
-import { MAX_SEEN_KEYS, SeenKeys } from './seen-keys.js';
-import { wrappedListWarning } from './wrapped-list.js';
+import { uncheckedUtf8Chunks, utf8Chunks } from '../../../../platform/disk/user-text.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { sourceName, unpacked } from '../../../input/input.ts';
+import { keyBytesOf } from '../operation-sender.ts';
+import { keyCell, say, warn, type Terminal } from '../../../terminal/output.ts';
+import { ExpiredItems } from './expired-items.ts';
+import { extendedJsonStep } from './extended-json.ts';
+import { positionText, type Format, type Item, type ReadOptions, type Source } from './format.ts';
+import { FORMATS, type FormatName } from './formats.ts';
+import type { ImportProgress } from './import-progress.ts';
+import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.ts';
+import { MAX_SEEN_KEYS, SeenKeys } from './seen-keys.ts';
+import { wrappedListWarning } from './wrapped-list.ts';
 
 export interface ItemOptions extends ReadOptions {
   readonly format?: FormatName;

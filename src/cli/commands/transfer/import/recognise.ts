@@ -1,11 +1,11 @@
 /** Detects the format of a file from its first bytes. An ambiguous file is rejected with advice for both cases. */
-import { UsageError } from '../../../exit-code.js';
-import { CONSUL_MEMBERS } from './consul.js';
-import { ETCD_MEMBERS } from './etcd.js';
-import type { ReadOptions } from './format.js';
-import type { FormatName } from './formats.js';
-import { severalObjects } from './json-collections.js';
-import { firstObject } from './json-members.js';
+import { UsageError } from '../../../exit-code.ts';
+import { CONSUL_MEMBERS } from './consul.ts';
+import { ETCD_MEMBERS } from './etcd.ts';
+import type { ReadOptions } from './format.ts';
+import type { FormatName } from './formats.ts';
+import { severalObjects } from './json-collections.ts';
+import { firstObject } from './json-members.ts';
 
 /** Holds a record of the default maximum size, and the beginning of the next record. */
 export const HEAD_BYTES = 2 << 20;

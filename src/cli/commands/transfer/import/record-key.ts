@@ -1,10 +1,10 @@
 /** The key of a plain JSON record, from the members that `--key` names. */
-import { OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import { dottedNameWarning } from './column-paths.js';
-import type { Source } from './format.js';
-import { excerpt, membersOf, onlyFields, stringOf } from './json-members.js';
-import { KeyTemplate, ROW_NUMBER, rowNumberHint, type KeyMember } from './key-template.js';
+import { OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { dottedNameWarning } from './column-paths.ts';
+import type { Source } from './format.ts';
+import { excerpt, membersOf, onlyFields, stringOf } from './json-members.ts';
+import { KeyTemplate, ROW_NUMBER, rowNumberHint, type KeyMember } from './key-template.ts';
 
 /** MongoDB's Extended JSON wraps these types in an object of one string. */
 const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];

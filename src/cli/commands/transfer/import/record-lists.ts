@@ -2,12 +2,12 @@
 // `--records rows.doc` is the path to these records. The path leads through objects to the list, which is streamed, and
 // may continue within each element of the list.
 
-import { END, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import type { RecordPiece } from './json-items.js';
-import { excerpt, MAX_NAMED_MEMBERS, membersOf, onlyFields } from './json-members.js';
-import { checked, inPiece, type JsonStream, type Piece } from './json-stream.js';
-import { fieldOf } from './record-key.js';
+import { END, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import type { RecordPiece } from './json-items.ts';
+import { excerpt, MAX_NAMED_MEMBERS, membersOf, onlyFields } from './json-members.ts';
+import { checked, inPiece, type JsonStream, type Piece } from './json-stream.ts';
+import { fieldOf } from './record-key.ts';
 
 /** How many objects may be around a list that is detected, or that is skipped without a limit on its size. */
 export const MAX_LIST_DEPTH = 4;

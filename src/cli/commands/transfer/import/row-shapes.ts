@@ -2,11 +2,11 @@
 // into the next column, and adds a cell to the row. That cell may be empty. Some programs end every row with a
 // delimiter, so empty extra cells are an error only if another complete row has fewer of them.
 
-import { DAMAGED } from '../../../../encoding/import/json-splitter.js';
-import { UsageError } from '../../../exit-code.js';
-import type { Layout } from '../table/layout.js';
-import type { Row } from '../table/rows.js';
-import type { Source } from './format.js';
+import { DAMAGED } from '../../../../encoding/import/json-splitter.ts';
+import { UsageError } from '../../../exit-code.ts';
+import type { Layout } from '../table/layout.ts';
+import type { Row } from '../table/rows.ts';
+import type { Source } from './format.ts';
 
 export const ONLY_ONCE = 'Further lines like it get no warning';
 /** A lost disk sector. Fewer zero bytes may be the padding of a text with a fixed width. */

@@ -1,5 +1,5 @@
-import { xxHash32 } from '../../../../base/hash.js';
-import { crc32c } from '../../../../encoding/codec/crc32c.js';
+import { xxHash32 } from '../../../../base/hash.ts';
+import { crc32c } from '../../../../encoding/codec/crc32c.ts';
 
 export const MAX_SEEN_KEYS = 3_000_000;
 /** Two hashes and a line. Line 0 marks a free slot. */

@@ -2,15 +2,15 @@
  * What a row of a table becomes: a record under the key of `--key`, a value under its `key`, or a
  * key of an export.
  */
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../../base/times.js';
-import type { BatchOperation } from '../../../../client/index.js';
-import { fromBase64 } from '../../../../encoding/codec/base64.js';
-import { UsageError } from '../../../exit-code.js';
-import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColumn } from '../table/cells.js';
-import { numberOf, type Decimal, type ToJson } from '../table/column-type.js';
-import { columnOf } from '../table/layout.js';
-import type { KeyTemplate } from './key-template.js';
-import { objectJson, type Path } from './column-paths.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../../base/times.ts';
+import type { BatchOperation } from '../../../../client/index.ts';
+import { fromBase64 } from '../../../../encoding/codec/base64.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColumn } from '../table/cells.ts';
+import { numberOf, type Decimal, type ToJson } from '../table/column-type.ts';
+import { columnOf } from '../table/layout.ts';
+import type { KeyTemplate } from './key-template.ts';
+import { objectJson, type Path } from './column-paths.ts';
 
 type Cells = readonly string[];
 type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;

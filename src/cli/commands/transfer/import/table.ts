@@ -2,14 +2,14 @@
  * Reads CSV and TSV. The last cell of a column can decide its type, so the table is read twice, and
  * the first key comes only when all rows are checked. A pipe is copied to a spool for that.
  */
-import { UsageError } from '../../../exit-code.js';
-import { Spool } from '../spool.js';
-import { asJson, asText, ColumnType, numberOf, type ToJson } from '../table/column-type.js';
-import { columnOf, findLayout, LAYOUT_BYTES, nameList, type Layout, type LayoutOptions } from '../table/layout.js';
-import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
-import { unwrappedCell } from './extended-json.js';
-import { isCairnRevision, type Item, type ReadOptions, type Source } from './format.js';
-import { KeyTemplate, ROW_NUMBER, rowNumberHint } from './key-template.js';
+import { UsageError } from '../../../exit-code.ts';
+import { Spool } from '../spool.ts';
+import { asJson, asText, ColumnType, numberOf, type ToJson } from '../table/column-type.ts';
+import { columnOf, findLayout, LAYOUT_BYTES, nameList, type Layout, type LayoutOptions } from '../table/layout.ts';
+import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.ts';
+import { unwrappedCell } from './extended-json.ts';
+import { isCairnRevision, type Item, type ReadOptions, type Source } from './format.ts';
+import { KeyTemplate, ROW_NUMBER, rowNumberHint } from './key-template.ts';
 import {
   exportReader,
   hasKeyAndValue,
@@ -18,11 +18,11 @@ import {
   recordReader,
   type FromRow,
   type RowReader,
-} from './table-rows.js';
-import { textBeforeJson } from './json-members.js';
-import { hasApostrophe } from '../table/cells.js';
-import { columnPaths } from './column-paths.js';
-import { ONLY_ONCE, RowShapes } from './row-shapes.js';
+} from './table-rows.ts';
+import { textBeforeJson } from './json-members.ts';
+import { hasApostrophe } from '../table/cells.ts';
+import { columnPaths } from './column-paths.ts';
+import { ONLY_ONCE, RowShapes } from './row-shapes.ts';
 
 type Text = () => AsyncIterable<Buffer>;
 

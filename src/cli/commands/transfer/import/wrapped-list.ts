@@ -1,16 +1,16 @@
 // A file that is one object around a list of records is also a valid object of keys, or a single record. The import
 // would store the whole list as one value, which is seldom meant. So it warns, and suggests a path for `--records`.
 
-import { CairnError } from '../../../../base/errors.js';
-import { shellWord } from '../../../../encoding/text/shell-word.js';
-import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { printable } from '../../../terminal/output.js';
-import type { ReadOptions } from './format.js';
-import type { FormatName } from './formats.js';
-import { KeyTemplate } from './key-template.js';
-import { firstObject } from './json-members.js';
-import { HEAD_BYTES, KEY_MEMBERS } from './recognise.js';
-import { MAX_LIST_DEPTH } from './record-lists.js';
+import { CairnError } from '../../../../base/errors.ts';
+import { shellWord } from '../../../../encoding/text/shell-word.ts';
+import { JsonScanner } from '../../../../encoding/codec/json-scan.ts';
+import { printable } from '../../../terminal/output.ts';
+import type { ReadOptions } from './format.ts';
+import type { FormatName } from './formats.ts';
+import { KeyTemplate } from './key-template.ts';
+import { firstObject } from './json-members.ts';
+import { HEAD_BYTES, KEY_MEMBERS } from './recognise.ts';
+import { MAX_LIST_DEPTH } from './record-lists.ts';
 
 interface List {
   readonly path: string;

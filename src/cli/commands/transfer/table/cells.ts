@@ -10,7 +10,7 @@
  * A spreadsheet runs a cell that begins with = + - or @ as a formula, and keys and values come from
  * strangers. No cell begins so, but for a negative number, which is no formula.
  */
-import { isJson } from './column-type.js';
+import { isJson } from './column-type.ts';
 
 /** The columns that are not members of a value. */
 export const EXPORT_COLUMNS = [

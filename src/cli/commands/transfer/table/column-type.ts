@@ -3,9 +3,9 @@
  * the postcode 10115 a number and 01067 a string. So a column has one type, and it is number only
  * if no cell loses anything by that.
  */
-import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
-import { UsageError } from '../../../exit-code.js';
-import { isMissingMarker, standardSpelling, withoutFormatting } from './number-spellings.js';
+import { jsonProblem } from '../../../../encoding/codec/json-scan.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { isMissingMarker, standardSpelling, withoutFormatting } from './number-spellings.ts';
 
 export type Decimal = 'point' | 'comma';
 /** `plain`: as JSON writes them. The other two may have thousands separators. */

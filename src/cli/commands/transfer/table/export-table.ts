@@ -1,9 +1,9 @@
 import { isAscii, isUtf8 } from 'node:buffer';
-import type { RawRangeItem } from '../../../../client/index.js';
-import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { textOf, write, type Terminal } from '../../../terminal/output.js';
-import { Spool } from '../spool.js';
-import { printLines } from '../../../terminal/streamed-output.js';
+import type { RawRangeItem } from '../../../../client/index.ts';
+import { JsonScanner } from '../../../../encoding/codec/json-scan.ts';
+import { textOf, write, type Terminal } from '../../../terminal/output.ts';
+import { Spool } from '../spool.ts';
+import { printLines } from '../../../terminal/streamed-output.ts';
 import {
   BYTE_ORDER_MARK,
   cellOfJson,
@@ -12,7 +12,7 @@ import {
   EXPORT_COLUMNS,
   MEMBER_PREFIX,
   type ExportColumn,
-} from './cells.js';
+} from './cells.ts';
 
 /** The non-empty cells of one key, each with the name of its column. */
 type Cells = [column: string, cell: string][];

@@ -1,6 +1,6 @@
 // A key of only the row's number names no column by which the header could be found. The shape of the table decides
 // then: the right delimiter gives most rows the same number of cells, and a title is narrower than the data.
-import type { Row } from './rows.js';
+import type { Row } from './rows.ts';
 
 /** How many rows have the most common number of cells. 0 if the delimiter does not split these rows. */
 export function regularRows(rows: readonly Row[]): number {

@@ -5,10 +5,10 @@
  * which columns it needs, so nothing is guessed: the header is the first row that has these names,
  * under the delimiter that shows them. If the caller needs no column, header-by-shape.ts decides.
  */
-import { pointerTo } from '../../../../encoding/json/pointer.js';
-import { UsageError } from '../../../exit-code.js';
-import { likelyHeaderLine, regularRows } from './header-by-shape.js';
-import { readRows, type Dialect, type Row } from './rows.js';
+import { pointerTo } from '../../../../encoding/json/pointer.ts';
+import { UsageError } from '../../../exit-code.ts';
+import { likelyHeaderLine, regularRows } from './header-by-shape.ts';
+import { readRows, type Dialect, type Row } from './rows.ts';
 
 export interface LayoutOptions {
   readonly delimiter?: string | undefined;

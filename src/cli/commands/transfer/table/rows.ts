@@ -1,5 +1,5 @@
 import { CsvError, Parser } from 'csv-parse';
-import { UsageError } from '../../../exit-code.js';
+import { UsageError } from '../../../exit-code.ts';
 
 export interface Dialect {
   readonly delimiter: string;

@@ -7,8 +7,8 @@
 // - If a different process of the same directory responds, the new process is a copy.
 // - Otherwise the member may have moved. Its directory must contain all that the incumbent is known to have written.
 
-import type { Disk } from '../../../../ports/disk.js';
-import type { Network } from '../../../../ports/network.js';
+import type { Disk } from '../../../../ports/disk.ts';
+import type { Network } from '../../../../ports/network.ts';
 import {
   isSameAddress,
   isSameProcess,
@@ -16,17 +16,17 @@ import {
   type PeerAddress,
   type PeerIdentity,
   type PeerSelf,
-} from '../../../peers/handshake.js';
-import { probe } from '../../../peers/hello-exchange.js';
-import type { ProcessGuard } from '../../../peers/host.js';
-import { currentRun, lacksRun, type Lineage } from '../../../peers/lineage.js';
-import type { Refusal } from '../../../peers/refusal.js';
-import type { Log } from '../../../../storage/log/log.js';
-import type { ClusterContext } from '../../context.js';
-import { addressText, type Member } from '../members.js';
-import type { NodeIdentity } from '../node-identity.js';
-import { addressesForHello, detectRelocation, includesAddress, learnFormerAddresses } from './relocation.js';
-import { RunsFile, type Incumbent, type Location, type RunsState } from './runs-file.js';
+} from '../../../peers/handshake.ts';
+import { probe } from '../../../peers/hello-exchange.ts';
+import type { ProcessGuard } from '../../../peers/host.ts';
+import { currentRun, lacksRun, type Lineage } from '../../../peers/lineage.ts';
+import type { Refusal } from '../../../peers/refusal.ts';
+import type { Log } from '../../../../storage/log/log.ts';
+import type { ClusterContext } from '../../context.ts';
+import { addressText, type Member } from '../members.ts';
+import type { NodeIdentity } from '../node-identity.ts';
+import { addressesForHello, detectRelocation, includesAddress, learnFormerAddresses } from './relocation.ts';
+import { RunsFile, type Incumbent, type Location, type RunsState } from './runs-file.ts';
 
 const MAX_RUNS = 64;
 const MAX_COPIES = 16;

@@ -2,10 +2,10 @@
 // tells that copy from a cluster that has moved. However, neither needs the stored addresses. So a node that finds
 // itself in a new location stops calling them, and the original never learns of the copy (rule copies-never-mix).
 
-import type { Logger } from '../../../../base/logger.js';
-import { isSameAddress, type PeerAddress } from '../../../peers/handshake.js';
-import { addressText, type Member } from '../members.js';
-import type { Location, RunsState, Seed } from './runs-file.js';
+import type { Logger } from '../../../../base/logger.ts';
+import { isSameAddress, type PeerAddress } from '../../../peers/handshake.ts';
+import { addressText, type Member } from '../members.ts';
+import type { Location, RunsState, Seed } from './runs-file.ts';
 
 /** A hello may have 16 KiB, and the runs of a large cluster take half of that. */
 const MAX_HELLO_ADDRESSES_BYTES = 4096;

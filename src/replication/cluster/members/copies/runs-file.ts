@@ -1,11 +1,11 @@
-import { CorruptionError } from '../../../../base/errors.js';
-import type { Logger } from '../../../../base/logger.js';
-import { encodeCheckedJson, readCheckedJson } from '../../../../encoding/codec/checked-json.js';
-import { DiskError, type Disk } from '../../../../ports/disk.js';
-import { writeNewFile } from '../../../../ports/file-io.js';
-import type { PeerAddress } from '../../../peers/handshake.js';
-import type { NodeRun } from '../../../peers/lineage.js';
-import type { Member } from '../members.js';
+import { CorruptionError } from '../../../../base/errors.ts';
+import type { Logger } from '../../../../base/logger.ts';
+import { encodeCheckedJson, readCheckedJson } from '../../../../encoding/codec/checked-json.ts';
+import { DiskError, type Disk } from '../../../../ports/disk.ts';
+import { writeNewFile } from '../../../../ports/file-io.ts';
+import type { PeerAddress } from '../../../peers/handshake.ts';
+import type { NodeRun } from '../../../peers/lineage.ts';
+import type { Member } from '../members.ts';
 
 /** The process that this node last accepted as a member, with the address in its hello. */
 export interface Incumbent extends Member {

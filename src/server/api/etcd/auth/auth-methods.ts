@@ -1,13 +1,13 @@
 // The service Auth in the table of methods. No request is audited by its fields, because it may contain a password. A
 // change gets the same record as in the management API.
 
-import type { EtcdMessages } from '../../../../encoding/codec/etcd-messages.js';
-import type { Fields, MessageName } from '../../../../encoding/codec/etcd-protocol.js';
-import { succeedsWithin } from '../../../../ports/backoff.js';
-import type { Demand } from '../../admission.js';
-import { FOR_ADMINS, FOR_USERS } from '../../operations/management/access-policy.js';
-import type { Method, MethodHost, UnaryMethod } from '../method.js';
-import { AuthService, NEEDS_INIT } from './auth-service.js';
+import type { EtcdMessages } from '../../../../encoding/codec/etcd-messages.ts';
+import type { Fields, MessageName } from '../../../../encoding/codec/etcd-protocol.ts';
+import { succeedsWithin } from '../../../../ports/backoff.ts';
+import type { Demand } from '../../admission.ts';
+import { FOR_ADMINS, FOR_USERS } from '../../operations/management/access-policy.ts';
+import type { Method, MethodHost, UnaryMethod } from '../method.ts';
+import { AuthService, NEEDS_INIT } from './auth-service.ts';
 
 type Entry = readonly [path: string, method: Method];
 

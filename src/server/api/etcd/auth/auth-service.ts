@@ -1,24 +1,24 @@
 // etcd's service Auth on Cairn's users and roles. Each call becomes one of the changes that the management API makes.
 
-import { CairnError, errorOrThrow, invalidRequest } from '../../../../base/errors.js';
-import type { Role } from '../../../../base/roles.js';
-import type { AccessChange, AuthConfig, User } from '../../../../database/access/auth-config.js';
-import type { Identity } from '../../../../database/access/identity.js';
-import { etcdError } from '../../../../database/commands/etcd/errors.js';
-import type { Permission } from '../../../../encoding/codec/etcd-auth-messages.js';
-import type { KeySpan } from '../../../../encoding/codec/etcd-messages.js';
-import { networkOf } from '../../client-address.js';
+import { CairnError, errorOrThrow, invalidRequest } from '../../../../base/errors.ts';
+import type { Role } from '../../../../base/roles.ts';
+import type { AccessChange, AuthConfig, User } from '../../../../database/access/auth-config.ts';
+import type { Identity } from '../../../../database/access/identity.ts';
+import { etcdError } from '../../../../database/commands/etcd/errors.ts';
+import type { Permission } from '../../../../encoding/codec/etcd-auth-messages.ts';
+import type { KeySpan } from '../../../../encoding/codec/etcd-messages.ts';
+import { networkOf } from '../../client-address.ts';
 import {
   configOf,
   recorded,
   ROLE_NAME,
   LOCAL_USER_NAME,
   USER_NAME,
-} from '../../operations/management/access-policy.js';
-import { throwIf } from '../../problem.js';
-import { sentAsUnavailable } from '../failures.js';
-import type { MethodCaller, MethodHost } from '../method.js';
-import { mustBeDeletable, permissionsOf, ROOT, ROOT_ROLE, withoutPermission, withPermission } from './permissions.js';
+} from '../../operations/management/access-policy.ts';
+import { throwIf } from '../../problem.ts';
+import { sentAsUnavailable } from '../failures.ts';
+import type { MethodCaller, MethodHost } from '../method.ts';
+import { mustBeDeletable, permissionsOf, ROOT, ROOT_ROLE, withoutPermission, withPermission } from './permissions.ts';
 
 type UsersAndRoles = Pick<AuthConfig, 'users' | 'roles'>;
 

@@ -1,17 +1,17 @@
 // etcd's permissions as the rules of a role. A permission is identified by the keys that it covers. A rule that covers
 // other keys than etcd's is never changed.
 
-import { compareBytes } from '../../../../base/bytes.js';
-import { CairnError } from '../../../../base/errors.js';
-import { ETCD_KEYS } from '../../../../base/etcd-keys.js';
-import { immediateSuccessor, withinPrefix, without, type KeyRange } from '../../../../base/key-ranges.js';
-import { KEY_RIGHTS, rulesOf, type KeyRight, type Role, type Rule } from '../../../../base/roles.js';
-import { rangeOfRule, ruleOfRange } from '../../../../database/access/rule-ranges.js';
-import { etcdError } from '../../../../database/commands/etcd/errors.js';
-import { etcdKeyOf, isOneKey, NO_VALUE, userRangeOf } from '../../../../database/commands/etcd/layout.js';
-import type { Permission } from '../../../../encoding/codec/etcd-auth-messages.js';
-import type { KeySpan } from '../../../../encoding/codec/etcd-messages.js';
-import { MAX_ACCESS_BODY_BYTES } from '../../operations/management/access-policy.js';
+import { compareBytes } from '../../../../base/bytes.ts';
+import { CairnError } from '../../../../base/errors.ts';
+import { ETCD_KEYS } from '../../../../base/etcd-keys.ts';
+import { immediateSuccessor, withinPrefix, without, type KeyRange } from '../../../../base/key-ranges.ts';
+import { KEY_RIGHTS, rulesOf, type KeyRight, type Role, type Rule } from '../../../../base/roles.ts';
+import { rangeOfRule, ruleOfRange } from '../../../../database/access/rule-ranges.ts';
+import { etcdError } from '../../../../database/commands/etcd/errors.ts';
+import { etcdKeyOf, isOneKey, NO_VALUE, userRangeOf } from '../../../../database/commands/etcd/layout.ts';
+import type { Permission } from '../../../../encoding/codec/etcd-auth-messages.ts';
+import type { KeySpan } from '../../../../encoding/codec/etcd-messages.ts';
+import { MAX_ACCESS_BODY_BYTES } from '../../operations/management/access-policy.ts';
 
 /** The name of etcd's privileged user and role. */
 export const ROOT = 'root';

@@ -2,18 +2,18 @@
 // admission, rights, limits, metrics and the audit log. Unlike gRPC, such a request can come from a web page. The
 // gateway therefore applies the same `BrowserGuard` as the other HTTP ports.
 
-import type { CairnError } from '../../../../base/errors.js';
-import type { GrpcClient, GrpcReceiver, GrpcService, JsonCall } from '../../../../ports/grpc.js';
-import type { HttpRequest } from '../../../../ports/http.js';
-import { FOR_KEYS } from '../../admission.js';
-import { addressOfPeer } from '../../client-address.js';
-import { CACHING } from '../../http/response/caching.js';
-import { allowedHeaders, BrowserGuard, type BrowserGuardOptions } from '../../http/browser-guard.js';
-import type { CallHost } from '../admitted-call.js';
-import { ETCD_VERSION } from '../members.js';
-import { HealthPage } from './health-page.js';
-import { gatewayRouteOf } from './routes.js';
-import { TranslatedCall } from './translated-call.js';
+import type { CairnError } from '../../../../base/errors.ts';
+import type { GrpcClient, GrpcReceiver, GrpcService, JsonCall } from '../../../../ports/grpc.ts';
+import type { HttpRequest } from '../../../../ports/http.ts';
+import { FOR_KEYS } from '../../admission.ts';
+import { addressOfPeer } from '../../client-address.ts';
+import { CACHING } from '../../http/response/caching.ts';
+import { allowedHeaders, BrowserGuard, type BrowserGuardOptions } from '../../http/browser-guard.ts';
+import type { CallHost } from '../admitted-call.ts';
+import { ETCD_VERSION } from '../members.ts';
+import { HealthPage } from './health-page.ts';
+import { gatewayRouteOf } from './routes.ts';
+import { TranslatedCall } from './translated-call.ts';
 
 const VERSIONS = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION.replace(/\d+$/, '0') });
 const DESCRIPTION =

@@ -1,9 +1,9 @@
 // `GET /health` tells a load balancer whether this node can serve the etcd keyspace. The page needs no user, so its
 // reasons are fixed texts.
 
-import { CairnError, errorOrThrow } from '../../../../base/errors.js';
-import type { GrpcReceiver, JsonCall } from '../../../../ports/grpc.js';
-import type { CallHost } from '../admitted-call.js';
+import { CairnError, errorOrThrow } from '../../../../base/errors.ts';
+import type { GrpcReceiver, JsonCall } from '../../../../ports/grpc.ts';
+import type { CallHost } from '../admitted-call.ts';
 
 const UNAVAILABLE = 'KEYSPACE UNAVAILABLE: see `cairn etcd status`';
 

@@ -1,12 +1,12 @@
-import { CairnError, errorOrThrow } from '../../../../base/errors.js';
-import { MAX_ETCD_REQUEST_BYTES } from '../../../../database/commands/etcd/spec.js';
-import { jsonOfProtobuf, protobufOfJson } from '../../../../encoding/codec/etcd-protojson.js';
-import type { GrpcCall, GrpcFailure, GrpcReceiver, JsonCall, SharedBytes } from '../../../../ports/grpc.js';
-import type { MemoryShare } from '../../../../ports/memory-budget.js';
-import { jsonKeepAliveFailure } from '../failures.js';
-import type { Method } from '../method.js';
-import { METHODS } from '../table.js';
-import type { Route } from './routes.js';
+import { CairnError, errorOrThrow } from '../../../../base/errors.ts';
+import { MAX_ETCD_REQUEST_BYTES } from '../../../../database/commands/etcd/spec.ts';
+import { jsonOfProtobuf, protobufOfJson } from '../../../../encoding/codec/etcd-protojson.ts';
+import type { GrpcCall, GrpcFailure, GrpcReceiver, JsonCall, SharedBytes } from '../../../../ports/grpc.ts';
+import type { MemoryShare } from '../../../../ports/memory-budget.ts';
+import { jsonKeepAliveFailure } from '../failures.ts';
+import type { Method } from '../method.ts';
+import { METHODS } from '../table.ts';
+import type { Route } from './routes.ts';
 
 /** Stands between a JSON call and the receiver of a gRPC call, and translates the messages in both directions. */
 export class TranslatedCall implements GrpcCall, GrpcReceiver {

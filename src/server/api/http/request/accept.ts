@@ -1,6 +1,6 @@
 // Chooses a form of the response by `Accept` or `Accept-Encoding` (RFC 9110 section 12.5).
 
-import { mediaTypeOf } from '../../../../base/media-type.js';
+import { mediaTypeOf } from '../../../../base/media-type.ts';
 
 const QUALITY = /;\s*q=([\d.]+)/i;
 

@@ -1,22 +1,22 @@
 // The bodies of batches that write. A key is not made a string unless it has escapes or an error:
 // the operations and the answer use its bytes in the body.
 
-import { copyBytes } from '../../../../base/bytes.js';
-import { nameKey } from '../../../../base/chosen-names.js';
-import { invalidRequest, type CairnError } from '../../../../base/errors.js';
-import type { BatchOperation } from '../../../../database/commands/command.js';
-import { hashKey, type Key } from '../../../../database/commands/key.js';
-import { plainPut } from '../../../../database/commands/put.js';
-import { repeatedKeys } from '../../../../database/commands/repeated-keys.js';
+import { copyBytes } from '../../../../base/bytes.ts';
+import { nameKey } from '../../../../base/chosen-names.ts';
+import { invalidRequest, type CairnError } from '../../../../base/errors.ts';
+import type { BatchOperation } from '../../../../database/commands/command.ts';
+import { hashKey, type Key } from '../../../../database/commands/key.ts';
+import { plainPut } from '../../../../database/commands/put.ts';
+import { repeatedKeys } from '../../../../database/commands/repeated-keys.ts';
 import {
   keyLengthProblem,
   MAX_BATCH_KEYS,
   tooManyKeys,
   valueProblem,
-} from '../../../../database/commands/write-limits.js';
-import type { HttpContext } from '../context.js';
-import { enterBody, errorThrownBy, readKeyList } from './key-list.js';
-import { checkedKeyLength, keyBytes } from './key.js';
+} from '../../../../database/commands/write-limits.ts';
+import type { HttpContext } from '../context.ts';
+import { enterBody, errorThrownBy, readKeyList } from './key-list.ts';
+import { checkedKeyLength, keyBytes } from './key.ts';
 
 const LARGE_BODY_BYTES = 64 << 10;
 

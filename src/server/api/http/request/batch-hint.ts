@@ -1,13 +1,13 @@
 // A PUT takes {"value": ..., "ttl": ...}, but a batch takes bare values. Such an object is a valid value, so the batch
 // stores it, and the response explains the difference. The same goes for a "ttl" beside the keys, which is a valid key.
 
-import { OPEN_BRACE, SPACE } from '../../../../encoding/codec/json-scan.js';
-import { equalRanges } from '../../../../base/bytes.js';
-import type { BatchOperation } from '../../../../database/commands/command.js';
-import { JsonText } from '../../../../encoding/json/json-text.js';
-import { keyText } from './batch-body.js';
-import { clip } from './key.js';
-import { TTL_REMEDY } from './ttl.js';
+import { OPEN_BRACE, SPACE } from '../../../../encoding/codec/json-scan.ts';
+import { equalRanges } from '../../../../base/bytes.ts';
+import type { BatchOperation } from '../../../../database/commands/command.ts';
+import { JsonText } from '../../../../encoding/json/json-text.ts';
+import { keyText } from './batch-body.ts';
+import { clip } from './key.ts';
+import { TTL_REMEDY } from './ttl.ts';
 
 const VALUE = Buffer.from('"value"');
 const TTL = Buffer.from('"ttl"');

@@ -1,9 +1,9 @@
-import { CairnError } from '../../../../base/errors.js';
-import { encodingOf } from '../../../../encoding/import/text-decoder.js';
-import { Exchange } from '../exchange.js';
-import type { AnswerTarget } from '../response/answer.js';
-import { CollectedBody } from './collected-body.js';
-import { requireJson } from './content-type.js';
+import { CairnError } from '../../../../base/errors.ts';
+import { encodingOf } from '../../../../encoding/import/text-decoder.ts';
+import { Exchange } from '../exchange.ts';
+import type { AnswerTarget } from '../response/answer.ts';
+import { CollectedBody } from './collected-body.ts';
+import { requireJson } from './content-type.ts';
 
 /**
  * Collects the body of a request and passes it to `use`. The bytes are valid only during that call.

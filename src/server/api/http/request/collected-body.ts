@@ -11,10 +11,10 @@
 // - A large body waits while the node has stalled its writes. A rejection frees the share at once, so one short stall
 //   would otherwise reject the whole queue of bodies.
 
-import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES } from '../../../../ports/memory-budget.js';
-import { BodyShare } from '../../body-share.js';
-import type { Exchange } from '../exchange.js';
-import { GrowingBuffer } from './growing-buffer.js';
+import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES } from '../../../../ports/memory-budget.ts';
+import { BodyShare } from '../../body-share.ts';
+import type { Exchange } from '../exchange.ts';
+import { GrowingBuffer } from './growing-buffer.ts';
 
 /** A client that delivers so much at once is fast. Other bodies grow in steps, whatever length they declare. */
 const FAST_CHUNK_BYTES = 30 << 10;

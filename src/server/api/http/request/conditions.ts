@@ -1,7 +1,7 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import type { Revision } from '../../../../base/times.js';
-import type { Condition } from '../../../../database/commands/condition.js';
-import type { AnswerTarget } from '../response/answer.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import type { Revision } from '../../../../base/times.ts';
+import type { Condition } from '../../../../database/commands/condition.ts';
+import type { AnswerTarget } from '../response/answer.ts';
 
 /** One entity tag and the comma or the end after it (RFC 9110 section 8.8.3). */
 const ENTITY_TAG = /[ \t]*(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*(?:,|$)/y;

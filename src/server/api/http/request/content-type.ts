@@ -1,6 +1,6 @@
-import { CairnError } from '../../../../base/errors.js';
-import { mediaTypeOf } from '../../../../base/media-type.js';
-import { MAX_CONTENT_TYPE_BYTES } from '../../../../storage/lsm/record.js';
+import { CairnError } from '../../../../base/errors.ts';
+import { mediaTypeOf } from '../../../../base/media-type.ts';
+import { MAX_CONTENT_TYPE_BYTES } from '../../../../storage/lsm/record.ts';
 
 const TOKEN = "[A-Za-z0-9!#$%&'*+.^_`|~-]+";
 const MEDIA_TYPE = new RegExp(`^${TOKEN}/${TOKEN}[ \\t]*(?:;[\\x20-\\x7e]*)?$`);

@@ -1,4 +1,4 @@
-import type { HttpRequest } from '../../../../ports/http.js';
+import type { HttpRequest } from '../../../../ports/http.ts';
 
 /** The head of a request, which stays valid after the route's handler has returned. */
 export class CopiedRequest implements HttpRequest {

@@ -3,8 +3,8 @@
 // request is chunked or has `Connection: close`, and otherwise at the idle timeout. So an error response waits until the
 // rest of the body has been read and discarded.
 
-import type { BodyHandler, HttpResponse } from '../../../../ports/http.js';
-import type { HttpContext } from '../context.js';
+import type { BodyHandler, HttpResponse } from '../../../../ports/http.ts';
+import type { HttpContext } from '../context.ts';
 
 const MAX_DISCARDED_BYTES = 256 << 20;
 /** A client that sends nothing for this long is probably waiting for the response. */

@@ -1,17 +1,17 @@
 // The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
 
-import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.js';
-import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.js';
-import type { FilterNode } from '../../../../encoding/json/filter/filter.js';
-import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
-import { parsePatch, type PatchFormat } from '../../../../encoding/json/parse-patch.js';
-import { pointerTo } from '../../../../encoding/json/pointer.js';
-import { queryOf } from '../../../../encoding/json/query/parse-request.js';
-import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.js';
-import { findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
-import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.js';
-import { ALL_KEYS } from '../../../../base/key-ranges.js';
-import { parseTtl, secondsOfJson } from './ttl.js';
+import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.ts';
+import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.ts';
+import type { FilterNode } from '../../../../encoding/json/filter/filter.ts';
+import { invalidQuery } from '../../../../encoding/json/filter/refusal.ts';
+import { parsePatch, type PatchFormat } from '../../../../encoding/json/parse-patch.ts';
+import { pointerTo } from '../../../../encoding/json/pointer.ts';
+import { queryOf } from '../../../../encoding/json/query/parse-request.ts';
+import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.ts';
+import { findUpdateSyntax } from '../../../../encoding/json/update-syntax.ts';
+import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.ts';
+import { ALL_KEYS } from '../../../../base/key-ranges.ts';
+import { parseTtl, secondsOfJson } from './ttl.ts';
 
 export type ChangeKind = FilteredWrite['change']['kind'];
 

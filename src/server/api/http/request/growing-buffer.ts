@@ -1,4 +1,4 @@
-import { NO_BYTES } from '../../../../base/bytes.js';
+import { NO_BYTES } from '../../../../base/bytes.ts';
 
 /** A smaller buffer is left to the garbage collector. */
 const MIN_FREED_BYTES = 256 << 10;

@@ -1,11 +1,11 @@
-import { parseJsonString } from '../../../../base/chosen-names.js';
-import { decodeText } from '../../../../base/decode-text.js';
-import { invalidRequest, CairnError } from '../../../../base/errors.js';
-import { parseJsonText } from '../../../../base/parse-json.js';
-import { jsonProblem, OPEN_BRACE, QUOTE, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { safeIntegerOf } from '../../../../encoding/json/decimal.js';
-import type { ObjectSchema } from '../../operations/openapi-parts.js';
-import { clip } from './key.js';
+import { parseJsonString } from '../../../../base/chosen-names.ts';
+import { decodeText } from '../../../../base/decode-text.ts';
+import { invalidRequest, CairnError } from '../../../../base/errors.ts';
+import { parseJsonText } from '../../../../base/parse-json.ts';
+import { jsonProblem, OPEN_BRACE, QUOTE, type JsonScanner } from '../../../../encoding/codec/json-scan.ts';
+import { safeIntegerOf } from '../../../../encoding/json/decimal.ts';
+import type { ObjectSchema } from '../../operations/openapi-parts.ts';
+import { clip } from './key.ts';
 
 const NO_BODY = new Uint8Array(0);
 

@@ -1,14 +1,14 @@
 // What the HTTP calls for many keys share: their bodies list keys, and each key has its own result.
 
-import { nameKey } from '../../../../base/chosen-names.js';
-import { CairnError, errorOrThrow, invalidRequest } from '../../../../base/errors.js';
-import { MAX_BATCH_KEYS, tooManyKeys } from '../../../../database/commands/write-limits.js';
-import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { asCairnError, problemObject } from '../../problem.js';
-import type { HttpContext } from '../context.js';
-import type { Exchange } from '../exchange.js';
-import { reportUnexpected } from '../response/answer.js';
-import { checkedKeyLength } from './key.js';
+import { nameKey } from '../../../../base/chosen-names.ts';
+import { CairnError, errorOrThrow, invalidRequest } from '../../../../base/errors.ts';
+import { MAX_BATCH_KEYS, tooManyKeys } from '../../../../database/commands/write-limits.ts';
+import type { JsonScanner } from '../../../../encoding/codec/json-scan.ts';
+import { asCairnError, problemObject } from '../../problem.ts';
+import type { HttpContext } from '../context.ts';
+import type { Exchange } from '../exchange.ts';
+import { reportUnexpected } from '../response/answer.ts';
+import { checkedKeyLength } from './key.ts';
 
 /** One key of a batch. A key with an `error` is not sent to the service. */
 export interface RequestedKey {

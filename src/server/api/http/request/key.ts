@@ -1,8 +1,8 @@
-import { BACKSLASH, QUOTE } from '../../../../encoding/codec/json-scan.js';
-import { copyBytes } from '../../../../base/bytes.js';
-import { CairnError } from '../../../../base/errors.js';
-import { hashKey, type Key } from '../../../../database/commands/key.js';
-import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
+import { BACKSLASH, QUOTE } from '../../../../encoding/codec/json-scan.ts';
+import { copyBytes } from '../../../../base/bytes.ts';
+import { CairnError } from '../../../../base/errors.ts';
+import { hashKey, type Key } from '../../../../database/commands/key.ts';
+import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.ts';
 
 export const KEY_PATH = '/api/v1/kv/{key}';
 /** Where the key begins in a path. */

@@ -1,5 +1,5 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import type { Query } from './query.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import type { Query } from './query.ts';
 
 // What all lists that come in pages have in common.
 

@@ -1,9 +1,9 @@
-import { readTimestampAtTime, type ClockSteps } from '../../../../base/clock-steps.js';
-import { invalidRequest } from '../../../../base/errors.js';
-import { timeToMs, type Revision } from '../../../../base/times.js';
-import type { ReadOptions } from '../../../../database/reads/scan.js';
-import { decodePercent } from './key.js';
-import { TTL_REMEDY } from './ttl.js';
+import { readTimestampAtTime, type ClockSteps } from '../../../../base/clock-steps.ts';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { timeToMs, type Revision } from '../../../../base/times.ts';
+import type { ReadOptions } from '../../../../database/reads/scan.ts';
+import { decodePercent } from './key.ts';
+import { TTL_REMEDY } from './ttl.ts';
 
 export type Query = ReadonlyMap<string, string>;
 export const EMPTY_QUERY: Query = new Map();

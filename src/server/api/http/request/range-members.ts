@@ -1,8 +1,8 @@
-import { compareBytes } from '../../../../base/bytes.js';
-import { invalidRequest } from '../../../../base/errors.js';
-import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js';
-import type { JsonMembers } from './json-members.js';
-import { boundaryBytes } from './range-query.js';
+import { compareBytes } from '../../../../base/bytes.ts';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.ts';
+import type { JsonMembers } from './json-members.ts';
+import { boundaryBytes } from './range-query.ts';
 
 /** The members by which a JSON body names a range. */
 export const RANGE_MEMBERS: readonly string[] = ['prefix', 'startKey', 'endKey'];

@@ -1,14 +1,14 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import { compareBytes, NO_BYTES } from '../../../../base/bytes.js';
-import { clampBound, swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js';
-import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
-import type { Path } from '../../../../encoding/json/filter/path.js';
-import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
-import type { ScanOptions } from '../../../../database/reads/scan.js';
-import { rangeAfter, shortBound } from '../../../../database/reads/user-keys.js';
-import { fieldsParameter } from '../../projected-reads.js';
-import { keyBytes } from './key.js';
-import { limitParameter, PageParameters } from './pages.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { compareBytes, NO_BYTES } from '../../../../base/bytes.ts';
+import { clampBound, swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.ts';
+import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.ts';
+import type { Path } from '../../../../encoding/json/filter/path.ts';
+import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.ts';
+import type { ScanOptions } from '../../../../database/reads/scan.ts';
+import { rangeAfter, shortBound } from '../../../../database/reads/user-keys.ts';
+import { fieldsParameter } from '../../projected-reads.ts';
+import { keyBytes } from './key.ts';
+import { limitParameter, PageParameters } from './pages.ts';
 import {
   booleanParameter,
   consistencyOf,
@@ -16,7 +16,7 @@ import {
   timestampParameter,
   type Query,
   type StoreTimes,
-} from './query.js';
+} from './query.ts';
 
 /** These parameters have no meaning for a count. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'after', 'reverse', 'keysOnly', 'fields', 'delimiter', 'download'];

@@ -1,5 +1,5 @@
-import { invalidRequest, CairnError } from '../../../../base/errors.js';
-import type { HttpRequest } from '../../../../ports/http.js';
+import { invalidRequest, CairnError } from '../../../../base/errors.ts';
+import type { HttpRequest } from '../../../../ports/http.ts';
 
 /** uWebSockets looks a name up in 28 ns when it is given as bytes, and in 75 ns as a string. */
 export function asBytes(name: string): ArrayBuffer {

@@ -1,4 +1,4 @@
-import type { Random } from '../../../../ports/random.js';
+import type { Random } from '../../../../ports/random.ts';
 
 /** An id stands in headers, JSON and log lines, so it has no character that is special there. */
 const USABLE_ID = /^[\w.:/+=@-]{1,128}$/;

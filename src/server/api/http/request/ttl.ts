@@ -1,5 +1,5 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../../base/times.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../../base/times.ts';
 
 export const TTL_REMEDY =
   'to make a key expire, use PUT /api/v1/kv/{key}?ttl=60, or POST /api/v1/kv/txn with a "ttl" in the operation';

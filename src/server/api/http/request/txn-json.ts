@@ -1,7 +1,7 @@
-import { BACKSLASH, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/codec/json-scan.js';
-import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.js';
-import type { Revision } from '../../../../base/times.js';
-import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
+import { BACKSLASH, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/codec/json-scan.ts';
+import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.ts';
+import type { Revision } from '../../../../base/times.ts';
+import type { JsonScanner } from '../../../../encoding/codec/json-scan.ts';
 import {
   NEVER,
   type Compare,
@@ -11,17 +11,17 @@ import {
   type Put,
   type Txn,
   type TxnOperation,
-} from '../../../../database/commands/command.js';
-import { inList } from '../../../../database/commands/evaluate-txn.js';
-import { hashKey, type Key } from '../../../../database/commands/key.js';
-import { upsertProblem } from '../../../../database/commands/patch.js';
-import { rangeCompareOf } from '../../../../database/commands/range-compare.js';
-import { lengthProblem } from '../../../../database/commands/txn.js';
-import { prefixed, throwIf } from '../../problem.js';
-import { JsonMembers, quoted } from './json-members.js';
-import { checkedKeyLength, keyBytes } from './key.js';
-import { RANGE_MEMBERS, rangeOf } from './range-members.js';
-import { parseTtl, secondsOfJson } from './ttl.js';
+} from '../../../../database/commands/command.ts';
+import { inList } from '../../../../database/commands/evaluate-txn.ts';
+import { hashKey, type Key } from '../../../../database/commands/key.ts';
+import { upsertProblem } from '../../../../database/commands/patch.ts';
+import { rangeCompareOf } from '../../../../database/commands/range-compare.ts';
+import { lengthProblem } from '../../../../database/commands/txn.ts';
+import { prefixed, throwIf } from '../../problem.ts';
+import { JsonMembers, quoted } from './json-members.ts';
+import { checkedKeyLength, keyBytes } from './key.ts';
+import { RANGE_MEMBERS, rangeOf } from './range-members.ts';
+import { parseTtl, secondsOfJson } from './ttl.ts';
 
 const EXPECTED = 'expected {"compare": [...], "success": [...], "failure": [...]}';
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '<=', '>', '>='];

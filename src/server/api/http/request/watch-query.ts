@@ -1,12 +1,12 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js';
-import { MAX_PROGRESS_SECONDS } from '../../../../base/times.js';
-import { keyAfter } from '../../../../database/reads/user-keys.js';
-import type { WatchOptions } from '../../../../database/watch/watches.js';
-import { fieldsParameter } from '../../projected-reads.js';
-import { checkedKeyLength, keyBytes } from './key.js';
-import { allValues, booleanParameter, timestampParameter, type Query, type StoreTimes } from './query.js';
-import { boundary, boundaryBytes } from './range-query.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.ts';
+import { MAX_PROGRESS_SECONDS } from '../../../../base/times.ts';
+import { keyAfter } from '../../../../database/reads/user-keys.ts';
+import type { WatchOptions } from '../../../../database/watch/watches.ts';
+import { fieldsParameter } from '../../projected-reads.ts';
+import { checkedKeyLength, keyBytes } from './key.ts';
+import { allValues, booleanParameter, timestampParameter, type Query, type StoreTimes } from './query.ts';
+import { boundary, boundaryBytes } from './range-query.ts';
 
 const MAX_PREFIXES = 100;
 

@@ -1,19 +1,19 @@
-import type { Identity } from '../../../../database/access/identity.js';
-import { AssertionFailure } from '../../../../base/assert.js';
-import { copyBytes } from '../../../../base/bytes.js';
-import type { CairnError } from '../../../../base/errors.js';
-import type { Revision } from '../../../../base/times.js';
-import type { HttpResponse } from '../../../../ports/http.js';
-import type { MemoryShare } from '../../../../ports/memory-budget.js';
-import type { Service } from '../../../../database/service/service.js';
-import type { AdmittedRequest, Right } from '../../admission.js';
-import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
-import { spreadRetry, TRY_ELSEWHERE, TRY_ELSEWHERE_HEADERS } from '../failover.js';
-import { discardBody, type IncomingBody } from '../request/discard-body.js';
-import { stalenessHeader } from '../request/query.js';
-import { cachingHeader, type Caching } from './caching.js';
-import { ReaderTimeout } from './reader-timeout.js';
-import { NOT_STALE, type HeadFields } from './revision-head.js';
+import type { Identity } from '../../../../database/access/identity.ts';
+import { AssertionFailure } from '../../../../base/assert.ts';
+import { copyBytes } from '../../../../base/bytes.ts';
+import type { CairnError } from '../../../../base/errors.ts';
+import type { Revision } from '../../../../base/times.ts';
+import type { HttpResponse } from '../../../../ports/http.ts';
+import type { MemoryShare } from '../../../../ports/memory-budget.ts';
+import type { Service } from '../../../../database/service/service.ts';
+import type { AdmittedRequest, Right } from '../../admission.ts';
+import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.ts';
+import { spreadRetry, TRY_ELSEWHERE, TRY_ELSEWHERE_HEADERS } from '../failover.ts';
+import { discardBody, type IncomingBody } from '../request/discard-body.ts';
+import { stalenessHeader } from '../request/query.ts';
+import { cachingHeader, type Caching } from './caching.ts';
+import { ReaderTimeout } from './reader-timeout.ts';
+import { NOT_STALE, type HeadFields } from './revision-head.ts';
 
 /**
  * The state that is needed to respond to one request. A synchronous handler uses this object directly. A handler that

@@ -8,10 +8,10 @@
  *   one byte at first, as the buffer of the server would grow if the socket took less than each
  *   write adds.
  */
-import { NO_BYTES } from '../../../../base/bytes.js';
-import { MAX_CORKED_BYTES } from '../../../../ports/http.js';
-import type { Exchange } from '../exchange.js';
-import { ReaderTimeout } from './reader-timeout.js';
+import { NO_BYTES } from '../../../../base/bytes.ts';
+import { MAX_CORKED_BYTES } from '../../../../ports/http.ts';
+import type { Exchange } from '../exchange.ts';
+import { ReaderTimeout } from './reader-timeout.ts';
 
 /**
  * Leaves room for the size of the chunk, and for the status line and the headers that the server

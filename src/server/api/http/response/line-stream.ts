@@ -1,8 +1,8 @@
-import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
-import { asCairnError, problemObject } from '../../problem.js';
-import type { Exchange } from '../exchange.js';
-import { commonHeaders, reportUnexpected } from './answer.js';
-import { BodyStream } from './body-stream.js';
+import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.ts';
+import { asCairnError, problemObject } from '../../problem.ts';
+import type { Exchange } from '../exchange.ts';
+import { commonHeaders, reportUnexpected } from './answer.ts';
+import { BodyStream } from './body-stream.ts';
 
 /** About how much is collected before it is sent. */
 export const CHUNK_BYTES = 128 << 10;

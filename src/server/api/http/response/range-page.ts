@@ -1,10 +1,10 @@
-import { copyBytes } from '../../../../base/bytes.js';
-import { GroupedKeys } from '../../../../base/key-groups.js';
-import type { ItemView } from '../../../../encoding/codec/versions.js';
-import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
-import { groupElement, LIST_ITEM_KEY_OFFSET, writeListItem } from '../../../../encoding/codec/items/list-item.js';
-import { MAX_PAGE_BYTES } from '../request/pages.js';
-import type { RangeRequest } from '../request/range-query.js';
+import { copyBytes } from '../../../../base/bytes.ts';
+import { GroupedKeys } from '../../../../base/key-groups.ts';
+import type { ItemView } from '../../../../encoding/codec/versions.ts';
+import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.ts';
+import { groupElement, LIST_ITEM_KEY_OFFSET, writeListItem } from '../../../../encoding/codec/items/list-item.ts';
+import { MAX_PAGE_BYTES } from '../request/pages.ts';
+import type { RangeRequest } from '../request/range-query.ts';
 
 const COMMA = 0x2c;
 

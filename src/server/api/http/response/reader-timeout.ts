@@ -2,8 +2,8 @@
 // writable only when a third of its send buffer, up to 1.4 MB, is free. A client that steadily reads 100 KB a second
 // would therefore look dead. A `ReaderTimeout` keeps restarting the server's timeout, and applies a longer one.
 
-import type { Clock, Timer } from '../../../../ports/clock.js';
-import { READER_TIMEOUT_MS, type HttpResponse } from '../../../../ports/http.js';
+import type { Clock, Timer } from '../../../../ports/clock.ts';
+import { READER_TIMEOUT_MS, type HttpResponse } from '../../../../ports/http.ts';
 
 /** Shorter than the 4 seconds between two checks of uWebSockets.js. */
 const RESTART_INTERVAL_MS = 3000;

@@ -1,9 +1,9 @@
-import type { Revision } from '../../../../base/times.js';
-import type { Allowance } from '../../../../database/access/rate-limits.js';
-import { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
-import type { RequestId } from '../request/request-id.js';
-import { cachingHeader } from './caching.js';
-import { ShortViews } from './short-views.js';
+import type { Revision } from '../../../../base/times.ts';
+import type { Allowance } from '../../../../database/access/rate-limits.ts';
+import { ByteWriter } from '../../../../encoding/codec/items/byte-writer.ts';
+import type { RequestId } from '../request/request-id.ts';
+import { cachingHeader } from './caching.ts';
+import { ShortViews } from './short-views.ts';
 
 const HEAD_BYTES = 1024;
 const BEFORE_ID = '"\r\nX-Request-Id: ';

@@ -1,4 +1,4 @@
-import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
+import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.ts';
 
 const MAX_KEPT_BYTES = 1024;
 

@@ -1,10 +1,10 @@
-import { isoTime } from '../../../../base/times.js';
-import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
-import type { VersionView } from '../../../../encoding/codec/versions.js';
-import { namesRevision } from '../request/conditions.js';
-import { stalenessHeader } from '../request/query.js';
-import { writeAnswer, writeRevisionAnswer, type AnswerTarget } from './answer.js';
-import { NOT_STALE } from './revision-head.js';
+import { isoTime } from '../../../../base/times.ts';
+import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.ts';
+import type { VersionView } from '../../../../encoding/codec/versions.ts';
+import { namesRevision } from '../request/conditions.ts';
+import { stalenessHeader } from '../request/query.ts';
+import { writeAnswer, writeRevisionAnswer, type AnswerTarget } from './answer.ts';
+import { NOT_STALE } from './revision-head.ts';
 
 /**
  * A stored HTML page is served from the node's own origin, so BrowserGuard would allow all its requests. The page may

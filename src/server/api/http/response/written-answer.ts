@@ -1,13 +1,13 @@
-import { CairnError } from '../../../../base/errors.js';
-import type { Revision } from '../../../../base/times.js';
-import { writeVersionMembers } from '../../../../encoding/codec/items/list-item.js';
-import { viewOf, type StoredVersion } from '../../../../encoding/codec/versions.js';
-import type { Outcome } from '../../../../database/commands/command.js';
-import type { Key } from '../../../../database/commands/key.js';
-import { asCairnError } from '../../problem.js';
-import type { Exchange } from '../exchange.js';
-import { reportUnexpected } from './answer.js';
-import { beginWithKey } from './version-answer.js';
+import { CairnError } from '../../../../base/errors.ts';
+import type { Revision } from '../../../../base/times.ts';
+import { writeVersionMembers } from '../../../../encoding/codec/items/list-item.ts';
+import { viewOf, type StoredVersion } from '../../../../encoding/codec/versions.ts';
+import type { Outcome } from '../../../../database/commands/command.ts';
+import type { Key } from '../../../../database/commands/key.ts';
+import { asCairnError } from '../../problem.ts';
+import type { Exchange } from '../exchange.ts';
+import { reportUnexpected } from './answer.ts';
+import { beginWithKey } from './version-answer.ts';
 
 /** The answer to a PUT or PATCH of one key, with the new value if the client prefers that. */
 export function answerWritten(exchange: Exchange, key: Key, outcome: Outcome): void {

@@ -1,26 +1,26 @@
 // What the calls for users, roles and tokens share (docs/operate/security.md).
 
 import { createHash } from 'node:crypto';
-import { invalidRequest } from '../../../../base/errors.js';
-import type { Stored } from '../../../../database/access/access.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import type { Stored } from '../../../../database/access/access.ts';
 import {
   isOwn,
   noAdministrator,
   type AccessChange,
   type AuthConfig,
   type User,
-} from '../../../../database/access/auth-config.js';
-import type { Identity } from '../../../../database/access/identity.js';
-import { requireCondition } from '../../../../database/commands/definition-condition.js';
-import { CLUSTER_RIGHTS, KEY_RIGHTS, type Role } from '../../../../base/roles.js';
-import type { HttpRequest } from '../../../../ports/http.js';
-import { decodePercent } from '../../http/request/key.js';
-import type { AnswerTarget } from '../../http/response/answer.js';
-import { throwIf } from '../../problem.js';
-import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
-import { MAX_ACCESS_BODY_BYTES, recorded } from './access-policy.js';
-import type { AccessCalls } from './calls.js';
-import { Accepted, type JsonCall, type JsonRoute } from './json-route.js';
+} from '../../../../database/access/auth-config.ts';
+import type { Identity } from '../../../../database/access/identity.ts';
+import { requireCondition } from '../../../../database/commands/definition-condition.ts';
+import { CLUSTER_RIGHTS, KEY_RIGHTS, type Role } from '../../../../base/roles.ts';
+import type { HttpRequest } from '../../../../ports/http.ts';
+import { decodePercent } from '../../http/request/key.ts';
+import type { AnswerTarget } from '../../http/response/answer.ts';
+import { throwIf } from '../../problem.ts';
+import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.ts';
+import { MAX_ACCESS_BODY_BYTES, recorded } from './access-policy.ts';
+import type { AccessCalls } from './calls.ts';
+import { Accepted, type JsonCall, type JsonRoute } from './json-route.ts';
 
 export const AUTH_PATH = '/api/v1/auth';
 

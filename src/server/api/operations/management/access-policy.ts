@@ -1,11 +1,11 @@
 // What the management routes share with etcd's service Auth. This file loads no code of the HTTP routes.
 
-import type { Stored } from '../../../../database/access/access.js';
-import { FOREIGN_USER_NAME, type AccessChange, type AuthConfig } from '../../../../database/access/auth-config.js';
-import { describedChange } from '../../../../database/access/described-change.js';
-import type { AnswerTarget } from '../../http/response/answer.js';
-import { asCairnError, statusOf } from '../../problem.js';
-import type { AccessCalls } from './calls.js';
+import type { Stored } from '../../../../database/access/access.ts';
+import { FOREIGN_USER_NAME, type AccessChange, type AuthConfig } from '../../../../database/access/auth-config.ts';
+import { describedChange } from '../../../../database/access/described-change.ts';
+import type { AnswerTarget } from '../../http/response/answer.ts';
+import { asCairnError, statusOf } from '../../problem.ts';
+import type { AccessCalls } from './calls.ts';
 
 export const MAX_ACCESS_BODY_BYTES: number = 64 << 10;
 export const FOR_USERS = { right: 'user', isAboutAccess: true } as const;

@@ -1,16 +1,16 @@
-import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../base/roles.js';
-import { invalidRequest, CairnError } from '../../../../base/errors.js';
-import { successorOfPrefix } from '../../../../base/key-ranges.js';
-import { LOGIN_MS } from '../../../../database/access/auth-config.js';
-import { cookieScope, tokenCookie, tokenOf } from '../../http/authentication.js';
-import { keyBytes } from '../../http/request/key.js';
-import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
-import { throwIf } from '../../problem.js';
-import { array, boolean, described, integer, object, parameter, string } from '../openapi-parts.js';
-import { accessBody, answers, AUTH_PATH, commitChange, changes, requireUser, rule, stored } from './access-changes.js';
-import { FOR_ADMINS, FOR_USERS, LOCAL_USER_NAME } from './access-policy.js';
-import type { ManagementCalls, AccessCalls, BackupCalls } from './calls.js';
-import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { CLUSTER_RIGHTS, KEY_RIGHTS, type ClusterRight, type KeyRight } from '../../../../base/roles.ts';
+import { invalidRequest, CairnError } from '../../../../base/errors.ts';
+import { successorOfPrefix } from '../../../../base/key-ranges.ts';
+import { LOGIN_MS } from '../../../../database/access/auth-config.ts';
+import { cookieScope, tokenCookie, tokenOf } from '../../http/authentication.ts';
+import { keyBytes } from '../../http/request/key.ts';
+import { writeAnswer, type AnswerTarget } from '../../http/response/answer.ts';
+import { throwIf } from '../../problem.ts';
+import { array, boolean, described, integer, object, parameter, string } from '../openapi-parts.ts';
+import { accessBody, answers, AUTH_PATH, commitChange, changes, requireUser, rule, stored } from './access-changes.ts';
+import { FOR_ADMINS, FOR_USERS, LOCAL_USER_NAME } from './access-policy.ts';
+import type { ManagementCalls, AccessCalls, BackupCalls } from './calls.ts';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.ts';
 
 /** Turns authentication on and off, and tells a client what it may do. */
 export const AUTH = managementOperation(

@@ -1,14 +1,14 @@
-import type { BackupChange } from '../../../../streams/backup/plan.js';
-import { DEFAULT_KEEP, parseKeep } from '../../../../streams/backup/write/retention.js';
-import { CairnError, startedWithout } from '../../../../base/errors.js';
-import { parseKeyId } from '../../../../base/key-id.js';
-import { SSE_ALGORITHMS, sseProblem } from '../../../../base/s3-encryption.js';
-import { secondsOrDurationToMs } from '../../../../base/times.js';
-import type { Exchange } from '../../http/exchange.js';
-import type { JsonMembers } from '../../http/request/json-members.js';
-import { described, durationSchema, integer, object, problem, string, type Schema } from '../openapi-parts.js';
-import type { ManagementCalls, BackupCalls } from './calls.js';
-import { jsonRoute, managementOperation, callerOf } from './json-route.js';
+import type { BackupChange } from '../../../../streams/backup/plan.ts';
+import { DEFAULT_KEEP, parseKeep } from '../../../../streams/backup/write/retention.ts';
+import { CairnError, startedWithout } from '../../../../base/errors.ts';
+import { parseKeyId } from '../../../../base/key-id.ts';
+import { SSE_ALGORITHMS, sseProblem } from '../../../../base/s3-encryption.ts';
+import { secondsOrDurationToMs } from '../../../../base/times.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import type { JsonMembers } from '../../http/request/json-members.ts';
+import { described, durationSchema, integer, object, problem, string, type Schema } from '../openapi-parts.ts';
+import type { ManagementCalls, BackupCalls } from './calls.ts';
+import { jsonRoute, managementOperation, callerOf } from './json-route.ts';
 
 const MIN_FULL_EVERY_MS = 60_000;
 

@@ -1,25 +1,25 @@
-import type { ClusterStatus } from '../../../../base/cluster-json.js';
-import type { MirrorStatusJson } from '../../../../base/mirror-json.js';
-import type { PromotionJson } from '../../../../base/promotion-json.js';
-import type { Access } from '../../../../database/access/access.js';
-import type { DescribedChange } from '../../../../database/access/described-change.js';
-import type { Logins } from '../../../../database/access/logins.js';
-import type { EtcdKeyspace } from '../../../../database/etcd/keyspace.js';
-import type { LeaseBrowser } from '../../../../database/etcd/leases/lease-browser.js';
-import type { Splits } from '../../../../database/splits/splits.js';
-import type { ConsoleFile } from '../../../../ports/http.js';
-import type { Settings } from '../../../../replication/cluster/settings.js';
-import type { Backups } from '../../../../streams/backup/backups.js';
-import type { Feeds } from '../../../../streams/feeds/feeds.js';
-import type { AuditedFields } from '../../../observability/audit-log.js';
-import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.js';
-import type { Service } from '../../../../database/service/service.js';
-import type { DiskUsageJson, SlowRequestJson } from '../../../../base/diagnosis-json.js';
-import type { NodeLoad } from '../../../observability/load-profiler.js';
-import type { RecentSlowRequests } from '../../../observability/slow-requests.js';
-import type { Members } from '../../management/members.js';
-import type { DataCalls } from '../data-calls.js';
-import type { IntegrityJson } from '../../../../base/integrity-json.js';
+import type { ClusterStatus } from '../../../../base/cluster-json.ts';
+import type { MirrorStatusJson } from '../../../../base/mirror-json.ts';
+import type { PromotionJson } from '../../../../base/promotion-json.ts';
+import type { Access } from '../../../../database/access/access.ts';
+import type { DescribedChange } from '../../../../database/access/described-change.ts';
+import type { Logins } from '../../../../database/access/logins.ts';
+import type { EtcdKeyspace } from '../../../../database/etcd/keyspace.ts';
+import type { LeaseBrowser } from '../../../../database/etcd/leases/lease-browser.ts';
+import type { Splits } from '../../../../database/splits/splits.ts';
+import type { ConsoleFile } from '../../../../ports/http.ts';
+import type { Settings } from '../../../../replication/cluster/settings.ts';
+import type { Backups } from '../../../../streams/backup/backups.ts';
+import type { Feeds } from '../../../../streams/feeds/feeds.ts';
+import type { AuditedFields } from '../../../observability/audit-log.ts';
+import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.ts';
+import type { Service } from '../../../../database/service/service.ts';
+import type { DiskUsageJson, SlowRequestJson } from '../../../../base/diagnosis-json.ts';
+import type { NodeLoad } from '../../../observability/load-profiler.ts';
+import type { RecentSlowRequests } from '../../../observability/slow-requests.ts';
+import type { Members } from '../../management/members.ts';
+import type { DataCalls } from '../data-calls.ts';
+import type { IntegrityJson } from '../../../../base/integrity-json.ts';
 
 /** The parts of a node that the management operations use. */
 export interface ManagementCalls extends DataCalls {

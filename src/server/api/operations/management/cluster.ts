@@ -1,10 +1,10 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import { ZONE_WARNING_CODES, type ClusterStatus } from '../../../../base/cluster-json.js';
-import { SLOW_CAUSES } from '../../../../base/slowness.js';
-import type { ClusterResponse } from '../../../../replication/cluster/members/requests.js';
-import { MAX_AUDITED_ID_LENGTH } from '../../admission.js';
-import { clusterStatus, askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/cluster-status.js';
-import { memberEntries, membersStatus } from '../../management/members.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { ZONE_WARNING_CODES, type ClusterStatus } from '../../../../base/cluster-json.ts';
+import { SLOW_CAUSES } from '../../../../base/slowness.ts';
+import type { ClusterResponse } from '../../../../replication/cluster/members/requests.ts';
+import { MAX_AUDITED_ID_LENGTH } from '../../admission.ts';
+import { clusterStatus, askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/cluster-status.ts';
+import { memberEntries, membersStatus } from '../../management/members.ts';
 import {
   array,
   described,
@@ -18,11 +18,11 @@ import {
   boolean,
   clockSteps,
   type Schema,
-} from '../openapi-parts.js';
-import type { ManagementCalls } from './calls.js';
-import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-import { hasFixedCount, splitSpace, splitStatusProperties } from './split.js';
-import { integritySchema } from './verify.js';
+} from '../openapi-parts.ts';
+import type { ManagementCalls } from './calls.ts';
+import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.ts';
+import { hasFixedCount, splitSpace, splitStatusProperties } from './split.ts';
+import { integritySchema } from './verify.ts';
 
 const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;

@@ -1,6 +1,6 @@
-import { reportUnexpected } from '../../http/response/answer.js';
-import { described, object, problem } from '../openapi-parts.js';
-import { IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+import { reportUnexpected } from '../../http/response/answer.ts';
+import { described, object, problem } from '../openapi-parts.ts';
+import { IDEMPOTENT, jsonRoute, managementOperation } from './json-route.ts';
 
 /** Merges all tables of this node, erases its write-ahead log, and answers when that is done. */
 export const COMPACT = managementOperation(

@@ -1,9 +1,9 @@
-import { CairnError } from '../../../../base/errors.js';
-import type { ConsoleFile, HttpRequest } from '../../../../ports/http.js';
-import { qualityOf } from '../../http/request/accept.js';
-import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
-import { inPath, problem } from '../openapi-parts.js';
-import { managementOperation } from './json-route.js';
+import { CairnError } from '../../../../base/errors.ts';
+import type { ConsoleFile, HttpRequest } from '../../../../ports/http.ts';
+import { qualityOf } from '../../http/request/accept.ts';
+import { writeAnswer, type AnswerTarget } from '../../http/response/answer.ts';
+import { inPath, problem } from '../openapi-parts.ts';
+import { managementOperation } from './json-route.ts';
 
 /** The page at `/`. The others have a hash of their content in their names. */
 const PAGE = 'index.html';

@@ -1,6 +1,6 @@
-import { writeJson } from '../../http/response/answer.js';
-import { described } from '../openapi-parts.js';
-import type { HttpOperation } from '../operation.js';
+import { writeJson } from '../../http/response/answer.ts';
+import { described } from '../openapi-parts.ts';
+import type { HttpOperation } from '../operation.ts';
 
 /** Serves the OpenAPI document on both ports. The server passes it in, because it is made from the table. */
 export const DESCRIPTION: HttpOperation = {

@@ -5,15 +5,15 @@ import {
   MAX_LOAD_SECONDS,
   type ClusterSlowRequests,
   type LoadJson,
-} from '../../../../base/diagnosis-json.js';
-import { byList } from '../../../observability/load-tables.js';
-import type { Exchange } from '../../http/exchange.js';
-import { integerParameter } from '../../http/request/query.js';
-import { writeJson } from '../../http/response/answer.js';
-import { clusterLoad } from '../../management/cluster-load.js';
-import { ANSWER_MS, askAllNodes } from '../../management/cluster-status.js';
-import { VisibleNames } from '../../management/visible-names.js';
-import { throwIf } from '../../problem.js';
+} from '../../../../base/diagnosis-json.ts';
+import { byList } from '../../../observability/load-tables.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { integerParameter } from '../../http/request/query.ts';
+import { writeJson } from '../../http/response/answer.ts';
+import { clusterLoad } from '../../management/cluster-load.ts';
+import { ANSWER_MS, askAllNodes } from '../../management/cluster-status.ts';
+import { VisibleNames } from '../../management/visible-names.ts';
+import { throwIf } from '../../problem.ts';
 import {
   array,
   boolean,
@@ -25,11 +25,11 @@ import {
   string,
   time,
   type Schema,
-} from '../openapi-parts.js';
-import { PLAN } from '../query-schemas.js';
-import type { ManagementCalls } from './calls.js';
-import { ownStatus, unreachableSchema } from './cluster.js';
-import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+} from '../openapi-parts.ts';
+import { PLAN } from '../query-schemas.ts';
+import type { ManagementCalls } from './calls.ts';
+import { ownStatus, unreachableSchema } from './cluster.ts';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.ts';
 
 const SECONDS = { minimum: 1, maximum: MAX_LOAD_SECONDS, default: 5 };
 const LIMIT = { minimum: 1, maximum: MAX_LOAD_ENTRIES, default: 10 };

@@ -1,12 +1,12 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import { ETCD_KEYS } from '../../../../base/etcd-keys.js';
-import { leaseIdOfName } from '../../../../database/commands/etcd/layout.js';
-import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../../../database/etcd/leases/lease-browser.js';
-import type { LeaseId } from '../../../../encoding/codec/etcd-messages.js';
-import type { Exchange } from '../../http/exchange.js';
-import { throwIf } from '../../problem.js';
-import { array, CURSOR, described, inPath, integer, object, problem, string } from '../openapi-parts.js';
-import { jsonRoute, managementOperation } from './json-route.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { ETCD_KEYS } from '../../../../base/etcd-keys.ts';
+import { leaseIdOfName } from '../../../../database/commands/etcd/layout.ts';
+import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../../../database/etcd/leases/lease-browser.ts';
+import type { LeaseId } from '../../../../encoding/codec/etcd-messages.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { throwIf } from '../../problem.ts';
+import { array, CURSOR, described, inPath, integer, object, problem, string } from '../openapi-parts.ts';
+import { jsonRoute, managementOperation } from './json-route.ts';
 
 const ID_PATTERN = /^[0-9a-fA-F]{1,16}$/;
 const ID = { ...string, pattern: ID_PATTERN.source };

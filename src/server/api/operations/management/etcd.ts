@@ -1,11 +1,11 @@
-import { errorOrThrow } from '../../../../base/errors.js';
-import type { EtcdStatusJson } from '../../../../base/etcd-json.js';
-import { etcdReasonOf } from '../../../../database/commands/etcd/errors.js';
-import type { Position } from '../../../../database/etcd/keyspace.js';
-import type { HttpRequest } from '../../../../ports/http.js';
-import { array, boolean, described, integer, object, problem, revision, string } from '../openapi-parts.js';
-import type { EtcdCalls, ManagementCalls } from './calls.js';
-import { callerOf, jsonRoute, managementOperation } from './json-route.js';
+import { errorOrThrow } from '../../../../base/errors.ts';
+import type { EtcdStatusJson } from '../../../../base/etcd-json.ts';
+import { etcdReasonOf } from '../../../../database/commands/etcd/errors.ts';
+import type { Position } from '../../../../database/etcd/keyspace.ts';
+import type { HttpRequest } from '../../../../ports/http.ts';
+import { array, boolean, described, integer, object, problem, revision, string } from '../openapi-parts.ts';
+import type { EtcdCalls, ManagementCalls } from './calls.ts';
+import { callerOf, jsonRoute, managementOperation } from './json-route.ts';
 
 const STATUS = object(
   {

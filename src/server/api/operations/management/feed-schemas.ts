@@ -1,9 +1,9 @@
 // The JSON schemas of the calls for feeds in /openapi.json. base/feed-json.ts has the same as types.
 
-import { FEED_STATES } from '../../../../base/feed-json.js';
-import { DEFAULT_BATCH_BYTES, FEED_NAME, MAX_BATCH_BYTES } from '../../../../streams/feeds/definition.js';
-import { array, boolean, inPath, integer, object, revision, string, type Schema } from '../openapi-parts.js';
-import { SSE_MEMBERS } from './backup.js';
+import { FEED_STATES } from '../../../../base/feed-json.ts';
+import { DEFAULT_BATCH_BYTES, FEED_NAME, MAX_BATCH_BYTES } from '../../../../streams/feeds/definition.ts';
+import { array, boolean, inPath, integer, object, revision, string, type Schema } from '../openapi-parts.ts';
+import { SSE_MEMBERS } from './backup.ts';
 
 export const FEED_NAME_PARAMETER = inPath('name', { ...string, pattern: FEED_NAME.source });
 

@@ -2,16 +2,16 @@
 // whether this user may change the feed. Answers and logs are made of a `FeedStatus` only, which
 // has no secret.
 
-import { timestampAtTime, type StoreTimes } from '../../http/request/query.js';
-import { startedWithout } from '../../../../base/errors.js';
-import { timeToMs, type Revision } from '../../../../base/times.js';
-import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
-import { shownAddress } from '../../../../base/sink-address.js';
-import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
-import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
-import type { JsonMembers } from '../../http/request/json-members.js';
-import { described, object, problem, string, type Schema } from '../openapi-parts.js';
-import type { ManagementCalls, FeedCalls } from './calls.js';
+import { timestampAtTime, type StoreTimes } from '../../http/request/query.ts';
+import { startedWithout } from '../../../../base/errors.ts';
+import { timeToMs, type Revision } from '../../../../base/times.ts';
+import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.ts';
+import { shownAddress } from '../../../../base/sink-address.ts';
+import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.ts';
+import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.ts';
+import type { JsonMembers } from '../../http/request/json-members.ts';
+import { described, object, problem, string, type Schema } from '../openapi-parts.ts';
+import type { ManagementCalls, FeedCalls } from './calls.ts';
 import {
   FEED,
   FEED_DEFINITION,
@@ -20,8 +20,8 @@ import {
   FEED_SKIP,
   FEED_START,
   STORED_FEED,
-} from './feed-schemas.js';
-import { jsonRoute, managementOperation, callerOf, type JsonCall, decodedName } from './json-route.js';
+} from './feed-schemas.ts';
+import { jsonRoute, managementOperation, callerOf, type JsonCall, decodedName } from './json-route.ts';
 
 const PATH = '/api/v1/feeds';
 /** The largest filter, and room for the prefix and the sink. */

@@ -1,8 +1,8 @@
-import type { Readiness } from '../../../../database/service/service.js';
-import { answerLater } from '../../http/exchange.js';
-import { writeJson } from '../../http/response/answer.js';
-import { array, boolean, described, object, parameter, string, type Schema } from '../openapi-parts.js';
-import { managementOperation } from './json-route.js';
+import type { Readiness } from '../../../../database/service/service.ts';
+import { answerLater } from '../../http/exchange.ts';
+import { writeJson } from '../../http/response/answer.ts';
+import { array, boolean, described, object, parameter, string, type Schema } from '../openapi-parts.ts';
+import { managementOperation } from './json-route.ts';
 
 const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 

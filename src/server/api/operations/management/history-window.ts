@@ -1,6 +1,6 @@
-import { writeJson } from '../../http/response/answer.js';
-import { clockSteps, described, object, revision } from '../openapi-parts.js';
-import { managementOperation } from './json-route.js';
+import { writeJson } from '../../http/response/answer.ts';
+import { clockSteps, described, object, revision } from '../openapi-parts.ts';
+import { managementOperation } from './json-route.ts';
 
 /** Every `history_gone` error tells a user the same revisions, so this route needs no particular right. */
 export const HISTORY_WINDOW = managementOperation({

@@ -1,9 +1,9 @@
-import { STEP_SECONDS } from '../../../observability/metrics-history.js';
-import { writeJson } from '../../http/response/answer.js';
-import { askAllNodes } from '../../management/cluster-status.js';
-import { array, described, integer, object, string, time, type Schema } from '../openapi-parts.js';
-import { ownStatus, unreachableSchema } from './cluster.js';
-import { jsonRoute, managementOperation } from './json-route.js';
+import { STEP_SECONDS } from '../../../observability/metrics-history.ts';
+import { writeJson } from '../../http/response/answer.ts';
+import { askAllNodes } from '../../management/cluster-status.ts';
+import { array, described, integer, object, string, time, type Schema } from '../openapi-parts.ts';
+import { ownStatus, unreachableSchema } from './cluster.ts';
+import { jsonRoute, managementOperation } from './json-route.ts';
 
 const measured: Schema = {
   type: ['number', 'null'],

@@ -1,18 +1,18 @@
 // Most management calls take a small JSON object, do something that takes a while, and answer with
 // JSON. `jsonRoute` does the HTTP for them, and reads the body by the schema that describes it.
 
-import type { Condition } from '../../../../database/commands/condition.js';
-import type { HttpRequest } from '../../../../ports/http.js';
-import { Exchange } from '../../http/exchange.js';
-import { readBody } from '../../http/request/body.js';
-import { writeCondition } from '../../http/request/conditions.js';
-import { JsonMembers, readManagementMembers } from '../../http/request/json-members.js';
-import { decodePercent } from '../../http/request/key.js';
-import type { Query } from '../../http/request/query.js';
-import type { AnswerTarget } from '../../http/response/answer.js';
-import { jsonBody, type ObjectSchema } from '../openapi-parts.js';
-import type { HttpOperation, Route } from '../operation.js';
-import type { CallerFields, ManagementCalls } from './calls.js';
+import type { Condition } from '../../../../database/commands/condition.ts';
+import type { HttpRequest } from '../../../../ports/http.ts';
+import { Exchange } from '../../http/exchange.ts';
+import { readBody } from '../../http/request/body.ts';
+import { writeCondition } from '../../http/request/conditions.ts';
+import { JsonMembers, readManagementMembers } from '../../http/request/json-members.ts';
+import { decodePercent } from '../../http/request/key.ts';
+import type { Query } from '../../http/request/query.ts';
+import type { AnswerTarget } from '../../http/response/answer.ts';
+import { jsonBody, type ObjectSchema } from '../openapi-parts.ts';
+import type { HttpOperation, Route } from '../operation.ts';
+import type { CallerFields, ManagementCalls } from './calls.ts';
 
 export type ManagementRoute = Route<ManagementCalls>;
 

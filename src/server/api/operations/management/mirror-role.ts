@@ -1,4 +1,4 @@
-import type { MirrorStatusJson } from '../../../../base/mirror-json.js';
+import type { MirrorStatusJson } from '../../../../base/mirror-json.ts';
 import {
   array,
   boolean,
@@ -10,9 +10,9 @@ import {
   revision,
   string,
   time,
-} from '../openapi-parts.js';
-import type { ManagementCalls } from './calls.js';
-import { jsonRoute, managementOperation, callerOf, type JsonCall, decodedName } from './json-route.js';
+} from '../openapi-parts.ts';
+import type { ManagementCalls } from './calls.ts';
+import { jsonRoute, managementOperation, callerOf, type JsonCall, decodedName } from './json-route.ts';
 
 const MAX_BODY_BYTES = 1024;
 

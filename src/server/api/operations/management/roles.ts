@@ -1,7 +1,7 @@
-import { mustHave } from '../../../../database/access/auth-config.js';
-import { RateLimit } from '../../../../database/access/rate-limits.js';
-import { rulesOf } from '../../../../base/roles.js';
-import { CairnError } from '../../../../base/errors.js';
+import { mustHave } from '../../../../database/access/auth-config.ts';
+import { RateLimit } from '../../../../database/access/rate-limits.ts';
+import { rulesOf } from '../../../../base/roles.ts';
+import { CairnError } from '../../../../base/errors.ts';
 import {
   array,
   CONDITION_FAILED,
@@ -11,7 +11,7 @@ import {
   object,
   string,
   type Schema,
-} from '../openapi-parts.js';
+} from '../openapi-parts.ts';
 import {
   accessBody,
   answers,
@@ -25,9 +25,9 @@ import {
   rule,
   stored,
   contentVersionOf,
-} from './access-changes.js';
-import { configOf, FOR_ADMINS, ROLE_NAME } from './access-policy.js';
-import { jsonRoute, managementOperation, Tagged } from './json-route.js';
+} from './access-changes.ts';
+import { configOf, FOR_ADMINS, ROLE_NAME } from './access-policy.ts';
+import { jsonRoute, managementOperation, Tagged } from './json-route.ts';
 
 const ONE_ROLE = { ...FOR_ADMINS, path: `${AUTH_PATH}/roles/{name}`, argument: nameReader(ROLE_NAME, 'a role') };
 

@@ -1,5 +1,5 @@
-import { described, inPath, integer, object, problem } from '../openapi-parts.js';
-import { jsonRoute, managementOperation, decodedName } from './json-route.js';
+import { described, inPath, integer, object, problem } from '../openapi-parts.ts';
+import { jsonRoute, managementOperation, decodedName } from './json-route.ts';
 
 const MAX_BODY_BYTES = 1 << 20;
 

@@ -1,21 +1,21 @@
 // The route of `cairn du`. It runs an aggregate over the keys of a prefix (database/queries/size-collector.ts).
 
-import { MAX_LARGEST_VALUES, MAX_SIZE_GROUPS } from '../../../../base/diagnosis-json.js';
-import { invalidRequest } from '../../../../base/errors.js';
-import { parseAggregate } from '../../../../encoding/json/query/parse-request.js';
-import type { AggregateRequest } from '../../../../encoding/json/query/request.js';
-import type { Caller } from '../../../../ports/admission-queue.js';
-import type { HttpRequest } from '../../../../ports/http.js';
-import { answerLater, type Exchange } from '../../http/exchange.js';
-import { allValues, integerParameter, type Query } from '../../http/request/query.js';
-import { commonHeaders, reportUnexpected } from '../../http/response/answer.js';
-import { BodyStream } from '../../http/response/body-stream.js';
-import { prefersNdjson } from '../../http/request/accept.js';
-import { asCairnError, problemObject } from '../../problem.js';
-import { array, boolean, integer, json, object, parameter, problem, revision, string } from '../openapi-parts.js';
-import { withQueryMemory } from '../query.js';
-import type { ManagementCalls } from './calls.js';
-import { managementOperation } from './json-route.js';
+import { MAX_LARGEST_VALUES, MAX_SIZE_GROUPS } from '../../../../base/diagnosis-json.ts';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { parseAggregate } from '../../../../encoding/json/query/parse-request.ts';
+import type { AggregateRequest } from '../../../../encoding/json/query/request.ts';
+import type { Caller } from '../../../../ports/admission-queue.ts';
+import type { HttpRequest } from '../../../../ports/http.ts';
+import { answerLater, type Exchange } from '../../http/exchange.ts';
+import { allValues, integerParameter, type Query } from '../../http/request/query.ts';
+import { commonHeaders, reportUnexpected } from '../../http/response/answer.ts';
+import { BodyStream } from '../../http/response/body-stream.ts';
+import { prefersNdjson } from '../../http/request/accept.ts';
+import { asCairnError, problemObject } from '../../problem.ts';
+import { array, boolean, integer, json, object, parameter, problem, revision, string } from '../openapi-parts.ts';
+import { withQueryMemory } from '../query.ts';
+import type { ManagementCalls } from './calls.ts';
+import { managementOperation } from './json-route.ts';
 
 const LIMIT = { minimum: 1, maximum: MAX_SIZE_GROUPS, default: 100 };
 const LARGEST = { minimum: 0, maximum: MAX_LARGEST_VALUES, default: 0 };

@@ -1,9 +1,9 @@
-import { invalidRequest } from '../../../../base/errors.js';
-import { MAX_PARTITIONS, SPLIT_STAGES, type SplitProgress } from '../../../../base/split-json.js';
-import type { SplitRequest } from '../../../../database/splits/requests.js';
-import { array, boolean, described, integer, object, problem, string, time, type Schema } from '../openapi-parts.js';
-import type { ManagementCalls } from './calls.js';
-import { callerOf, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { invalidRequest } from '../../../../base/errors.ts';
+import { MAX_PARTITIONS, SPLIT_STAGES, type SplitProgress } from '../../../../base/split-json.ts';
+import type { SplitRequest } from '../../../../database/splits/requests.ts';
+import { array, boolean, described, integer, object, problem, string, time, type Schema } from '../openapi-parts.ts';
+import type { ManagementCalls } from './calls.ts';
+import { callerOf, jsonRoute, managementOperation, type JsonCall } from './json-route.ts';
 
 const PATH = '/api/v1/cluster/split';
 const MAX_BODY_BYTES = 4096;

@@ -1,7 +1,7 @@
-import { LISTED, LOGGED_IN, LOGIN_MS, MAX_TOKEN_MS } from '../../../../database/access/auth-config.js';
-import { secondsOfJson } from '../../http/request/ttl.js';
-import { array, durationSchema, inPath, object, string, time, type Schema } from '../openapi-parts.js';
-import { throwIf } from '../../problem.js';
+import { LISTED, LOGGED_IN, LOGIN_MS, MAX_TOKEN_MS } from '../../../../database/access/auth-config.ts';
+import { secondsOfJson } from '../../http/request/ttl.ts';
+import { array, durationSchema, inPath, object, string, time, type Schema } from '../openapi-parts.ts';
+import { throwIf } from '../../problem.ts';
 import {
   accessBody,
   answers,
@@ -12,10 +12,10 @@ import {
   NOT_FOUND,
   requireUser,
   stored,
-} from './access-changes.js';
-import { configOf, FOR_USERS } from './access-policy.js';
-import type { ManagementCalls } from './calls.js';
-import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+} from './access-changes.ts';
+import { configOf, FOR_USERS } from './access-policy.ts';
+import type { ManagementCalls } from './calls.ts';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.ts';
 
 const PATH = `${AUTH_PATH}/tokens`;
 /**

@@ -1,9 +1,9 @@
-import { areTexts } from '../../../../database/access/copied-access.js';
-import { mustHave, type AuthConfig } from '../../../../database/access/auth-config.js';
-import type { Identity } from '../../../../database/access/identity.js';
-import { CairnError } from '../../../../base/errors.js';
-import { networkOf } from '../../client-address.js';
-import type { JsonMembers } from '../../http/request/json-members.js';
+import { areTexts } from '../../../../database/access/copied-access.ts';
+import { mustHave, type AuthConfig } from '../../../../database/access/auth-config.ts';
+import type { Identity } from '../../../../database/access/identity.ts';
+import { CairnError } from '../../../../base/errors.ts';
+import { networkOf } from '../../client-address.ts';
+import type { JsonMembers } from '../../http/request/json-members.ts';
 import {
   array,
   boolean,
@@ -14,8 +14,8 @@ import {
   object,
   string,
   type Schema,
-} from '../openapi-parts.js';
-import { throwIf } from '../../problem.js';
+} from '../openapi-parts.ts';
+import { throwIf } from '../../problem.ts';
 import {
   accessBody,
   answers,
@@ -29,10 +29,10 @@ import {
   requireUser,
   stored,
   contentVersionOf,
-} from './access-changes.js';
-import { configOf, FOR_ADMINS, FOR_USERS, USER_NAME } from './access-policy.js';
-import type { ManagementCalls } from './calls.js';
-import { jsonRoute, managementOperation, Tagged, type JsonCall } from './json-route.js';
+} from './access-changes.ts';
+import { configOf, FOR_ADMINS, FOR_USERS, USER_NAME } from './access-policy.ts';
+import type { ManagementCalls } from './calls.ts';
+import { jsonRoute, managementOperation, Tagged, type JsonCall } from './json-route.ts';
 
 const PASSWORD_HASH = /^\$argon2id\$v=19\$m=(\d{1,6}),t=(\d{1,2}),p=1\$[\w+/]{22,88}\$[\w+/]{43,88}$/;
 const MAX_HASH_KIB = 64 << 10;

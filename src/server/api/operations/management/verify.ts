@@ -1,5 +1,5 @@
-import { array, described, inPath, integer, object, problem, string, time, type Schema } from '../openapi-parts.js';
-import { Accepted, decodedName, IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+import { array, described, inPath, integer, object, problem, string, time, type Schema } from '../openapi-parts.ts';
+import { Accepted, decodedName, IDEMPOTENT, jsonRoute, managementOperation } from './json-route.ts';
 
 const damagedTables = array(
   object({ path: string, cause: { enum: ['corrupt', 'missing', 'truncated', 'unreadable'] }, message: string }),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
-import { ImportRun } from '../../../../../src/cli/commands/etcd/import/import-run.js';
-import { EVENT_TYPE } from '../../../../../src/encoding/codec/etcd-messages.js';
+import { ImportRun } from '../../../../../src/cli/commands/etcd/import/import-run.ts';
+import { EVENT_TYPE } from '../../../../../src/encoding/codec/etcd-messages.ts';
 
 test('a write to etcd while the target is being counted keeps the keyspace closed', async () => {
   let revision = 1;

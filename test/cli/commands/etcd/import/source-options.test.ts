@@ -6,7 +6,7 @@ import {
   readSourceAccess,
   type SourceAccess,
   type SourceFlags,
-} from '../../../../../src/cli/commands/etcd/import/source-options.js';
+} from '../../../../../src/cli/commands/etcd/import/source-options.ts';
 
 function read(flags: SourceFlags): Promise<SourceAccess> {
   const stdin = Readable.from([Buffer.from('\ufeffsecret\r\n')]);

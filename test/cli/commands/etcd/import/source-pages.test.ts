@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnError } from '../../../../../src/base/errors.js';
-import { sourcePages, type ReadRange } from '../../../../../src/cli/commands/etcd/import/source-pages.js';
+import { CairnError } from '../../../../../src/base/errors.ts';
+import { sourcePages, type ReadRange } from '../../../../../src/cli/commands/etcd/import/source-pages.ts';
 
 const FIELDS = { createRevision: 1, modRevision: 1, version: 1, lease: 0n };
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');

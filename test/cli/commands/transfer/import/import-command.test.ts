@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { CairnError } from '../../../../../src/base/errors.js';
-import { startServer } from '../../../../server/api/binary/harness.js';
-import { temporaryDirectory } from '../../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../../run-cli.js';
+import { CairnError } from '../../../../../src/base/errors.ts';
+import { startServer } from '../../../../server/api/binary/harness.ts';
+import { temporaryDirectory } from '../../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../../run-cli.ts';
 
 async function node(t: TestContext) {
   const { server, service } = await startServer(t);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Item } from '../../../../../src/cli/commands/transfer/import/format.js';
-import { ImportLocks } from '../../../../../src/cli/commands/transfer/import/import-locks.js';
-import { AuthError, type CairnClient } from '../../../../../src/client/index.js';
+import type { Item } from '../../../../../src/cli/commands/transfer/import/format.ts';
+import { ImportLocks } from '../../../../../src/cli/commands/transfer/import/import-locks.ts';
+import { AuthError, type CairnClient } from '../../../../../src/client/index.ts';
 
 test('single items are checked for locks in groups, and those before a mistake are yielded in order', async () => {
   const reads: number[] = [];

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { parseAnyLine, parseLine } from '../../../../../src/streams/backup/format/line-reader.js';
-import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.js';
-import { PlainLine } from '../../../../../src/cli/commands/transfer/plain-line.js';
+import { parseAnyLine, parseLine } from '../../../../../src/streams/backup/format/line-reader.ts';
+import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.ts';
+import { PlainLine } from '../../../../../src/cli/commands/transfer/plain-line.ts';
 
 const key = fc.constantFrom('"a"', '"b"', '"user:{7}:x"', '""', '"é"', '"a\\"b"', '"\\u0061"', '"\x7f"');
 const value = fc.constantFrom(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JsonStream } from '../../../../../src/cli/commands/transfer/import/json-stream.js';
+import { JsonStream } from '../../../../../src/cli/commands/transfer/import/json-stream.ts';
 
 /** A stream that never ends, and how many chunks were taken from it. */
 function endless(first: string, again: string): { json: JsonStream; taken: () => number } {

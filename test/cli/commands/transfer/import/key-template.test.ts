@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { KeyTemplate } from '../../../../../src/cli/commands/transfer/import/key-template.js';
+import { KeyTemplate } from '../../../../../src/cli/commands/transfer/import/key-template.ts';
 
 const RECORD = new Map([
   ['id', '7'],

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Item } from '../../../../../src/cli/commands/transfer/import/format.js';
-import { untilReplacement } from '../../../../../src/cli/commands/transfer/import/numbered-keys.js';
-import type { Terminal } from '../../../../../src/cli/terminal/output.js';
-import type { CairnClient } from '../../../../../src/client/index.js';
+import type { Item } from '../../../../../src/cli/commands/transfer/import/format.ts';
+import { untilReplacement } from '../../../../../src/cli/commands/transfer/import/numbered-keys.ts';
+import type { Terminal } from '../../../../../src/cli/terminal/output.ts';
+import type { CairnClient } from '../../../../../src/client/index.ts';
 
 test('the check of existing keys holds back no more items than a batch has', async () => {
   const client = {

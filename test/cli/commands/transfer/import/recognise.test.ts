@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runCli, type Ran } from '../../../run-cli.js';
+import { runCli, type Ran } from '../../../run-cli.ts';
 
 const LINES = '{"id":1,"a":2}\n{"id":2,"a":3}\n';
 

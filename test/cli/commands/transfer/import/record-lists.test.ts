@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { readArray } from '../../../../../src/cli/commands/transfer/import/json-collections.js';
-import { runCli, type Ran } from '../../../run-cli.js';
+import { readArray } from '../../../../../src/cli/commands/transfer/import/json-collections.ts';
+import { runCli, type Ran } from '../../../run-cli.ts';
 
 function dryRun(input: string, ...words: string[]): Promise<Ran> {
   return runCli(['import', '--dry-run', ...words], input);

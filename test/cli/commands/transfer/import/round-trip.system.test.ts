@@ -4,8 +4,8 @@ import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
-import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.js';
-import { keyBytesOf } from '../../../../../src/cli/commands/transfer/operation-sender.js';
+import { readItems, type ItemOptions } from '../../../../../src/cli/commands/transfer/import/read-items.ts';
+import { keyBytesOf } from '../../../../../src/cli/commands/transfer/operation-sender.ts';
 
 const RUNS = { seed: 33, numRuns: 40 };
 const [JSON_TYPE, BYTES_TYPE] = ['application/json', 'application/octet-stream'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeenKeys } from '../../../../../src/cli/commands/transfer/import/seen-keys.js';
+import { SeenKeys } from '../../../../../src/cli/commands/transfer/import/seen-keys.ts';
 
 test('each key that comes again is found with its line, and no other', () => {
   const seen = new SeenKeys(20_000);

@@ -5,9 +5,9 @@ import { Readable } from 'node:stream';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
-import { readTable } from '../../../../../src/cli/commands/transfer/import/table.js';
-import { temporaryDirectory } from '../../../../integration/data-directory.js';
-import { runCli, type Ran } from '../../../run-cli.js';
+import { readTable } from '../../../../../src/cli/commands/transfer/import/table.ts';
+import { temporaryDirectory } from '../../../../integration/data-directory.ts';
+import { runCli, type Ran } from '../../../run-cli.ts';
 
 const KEY = ['--key', 'u:{id}'];
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HttpContext } from '../../../../../src/server/api/http/context.js';
-import { readPuts } from '../../../../../src/server/api/http/request/batch-body.js';
-import { JsonScanner } from '../../../../../src/encoding/codec/json-scan.js';
+import type { HttpContext } from '../../../../../src/server/api/http/context.ts';
+import { readPuts } from '../../../../../src/server/api/http/request/batch-body.ts';
+import { JsonScanner } from '../../../../../src/encoding/codec/json-scan.ts';
 
 test('the puts of a batch do not keep a body that is mostly white space', () => {
   const context = { scanner: new JsonScanner(), limits: { maxValueBytes: 1 << 20 }, partitionCount: 64 } as HttpContext;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { PageParameters } from '../../../../../src/server/api/http/request/pages.js';
+import { PageParameters } from '../../../../../src/server/api/http/request/pages.ts';
 
 test('the parameters of a cursor have the text that earlier releases gave them, and are escaped in a link', () => {
   for (const prefix of ['', 'user', 'user:1/', 'a"b\\', 'é &=+%\n']) {
