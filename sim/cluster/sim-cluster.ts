@@ -454,7 +454,12 @@ export class SimCluster {
       executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
       logWriter: logWriterOf(host),
       access: { maxAgeMs: this.authMaxAgeMs },
-      logger: { ...SILENT_LOGGER, error: (_fields, message) => this.#checkAlarm(host, message) },
+      logger: {
+        ...SILENT_LOGGER,
+        // Tests watch this method of the shared logger, also after the node has started.
+        warn: (fields, message) => SILENT_LOGGER.warn(fields, message),
+        error: (_fields, message) => this.#checkAlarm(host, message),
+      },
       about: () => ({ version: '0', startedAtMs: 0, httpLibrary: '' }),
       ...(this.backups && { backups: this.backups(machine) }),
       ...(feeds && { feeds }),

@@ -8,7 +8,7 @@ import test from 'node:test';
 import { parse } from 'yaml';
 import { OPTIONS } from '../../src/server/config/options.ts';
 import { loadConfig } from '../../src/server/config/load.ts';
-import { environmentName, isOfOthers } from '../../src/server/config/option-names.ts';
+import { environmentName, isNearMiss, isOfOthers } from '../../src/server/config/option-names.ts';
 import { temporaryDirectory } from '../integration/data-directory.ts';
 import { FREE_PORTS } from '../integration/server-process.ts';
 import { projectRoot } from '../tidy/source-tree.ts';
@@ -23,12 +23,14 @@ const below = (folder: string): string[] =>
     .filter((name) => statSync(join(root, name)).isFile());
 
 const FLAGS: readonly string[] = Object.values(OPTIONS).map(({ flag }) => flag);
+const PAGES_ON_MISSPELLINGS = ['docs/reference/cli.md', 'docs/reference/options.md'];
 
 test('every CAIRN_ variable of the project is an option, or one of others that a node may inherit', () => {
   const known = new Set(FLAGS.map(environmentName));
   // The codes of the client's warnings look like variables.
   for (const file of below('src/client'))
     for (const [, code] of read(file).matchAll(/'(CAIRN_\w+)'/g)) known.add(code!);
+  const options = [...Object.values(OPTIONS), { flag: 'endpoints' }];
   let found = 0;
   const folders = [
     'docs',
@@ -44,7 +46,8 @@ test('every CAIRN_ variable of the project is an option, or one of others that a
   ];
   for (const file of [...folders.flatMap(below), 'README.md', 'Dockerfile', 'compose.yaml']) {
     for (const [name] of read(file).matchAll(/\bCAIRN_[A-Z_]*[A-Z]\b/g)) {
-      assert.ok(known.has(name) || isOfOthers(name), `${file}: there is no option ${name}`);
+      const isExample = PAGES_ON_MISSPELLINGS.includes(file) && options.some((option) => isNearMiss(name, option));
+      assert.ok(known.has(name) || isOfOthers(name) || isExample, `${file}: there is no option ${name}`);
       found++;
     }
   }

@@ -8,6 +8,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   truncateSync,
   writeSync,
 } from 'node:fs';
@@ -242,8 +243,18 @@ const damages: Damage[] = [
     apply: (d) => onLog(d, -1, (path) => flip(path, recordOffsets(path).at(-1)! + 60)),
   },
   {
-    name: 'log, cut within the last record before a kill',
+    name: 'log, the end of the last record before a kill: as if it had not reached the disk',
     outcome: 'last write may be gone',
+    apply: (d) =>
+      onLog(d, -1, (path) => {
+        const { size } = statSync(path);
+        truncateSync(path, recordOffsets(path).at(-1)! + 100);
+        truncateSync(path, size);
+      }),
+  },
+  {
+    name: 'log, cut within the last record: no crash makes a segment shorter',
+    outcome: 'refused',
     apply: (d) => onLog(d, -1, (path) => truncateSync(path, recordOffsets(path).at(-1)! + 100)),
   },
   {

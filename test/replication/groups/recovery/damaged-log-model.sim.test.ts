@@ -83,7 +83,8 @@ class Model {
     if (this.#repairs.count > 0) reached.damagedStarts++;
     const flushedIndexes = (): Map<number, number> =>
       new Map(this.#states.map(({ replicaId, appliedIndex }) => [replicaId, appliedIndex]));
-    const engine = { replicas: { flushedIndexes } } as unknown as Engine;
+    const sizes = { stats: () => ({ levels: [] }), space: { roomBytes: Infinity } };
+    const engine = { replicas: { flushedIndexes }, ...sizes } as unknown as Engine;
     this.#release = new LogRelease(engine, log, clock, this.#groups, () => Promise.resolve());
     // As the first turn of a node does.
     log.appendClockBound(log.clockBound + 1);
