@@ -3,6 +3,6 @@
 export const lint = ['node_modules/oxlint/bin/oxlint', '--type-aware', '--deny-warnings'];
 export const formatter = 'node_modules/oxfmt/bin/oxfmt';
 export const format = [formatter, '--check'];
-export const types = ['node_modules/typescript/lib/tsc.js', '-p', '.', '--noEmit', '--incremental', 'false'];
+export const types = ['node_modules/typescript/lib/tsc.js', '-p', '.', '--noEmit'];
 /** The code for browsers has other globals. */
 export const consoleTypes = ['node_modules/typescript/lib/tsc.js', '-p', 'src/console'];

@@ -10,7 +10,7 @@ const steps = [
   { name: 'format', args: format },
   { name: 'types', args: types },
   { name: 'types of the console', args: consoleTypes },
-  { name: 'tidy', args: ['scripts/test.mjs', 'dist/test/tidy/'] },
+  { name: 'tidy', args: ['scripts/test.mjs', 'test/tidy/'] },
 ];
 const failed = steps.filter(({ name, args }) => {
   process.stdout.write(`\n== ${name}\n`);

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { prepare, root } from './prepare.mjs';
 
 prepare();
-const { generate, GENERATED_PAGES } = await import('../dist/test/docs/generated.js');
+const { generate, GENERATED_PAGES } = await import('../test/docs/generated.ts');
 for (const page of GENERATED_PAGES) {
   fs.writeFileSync(path.join(root, page), await generate(page));
   process.stdout.write(`wrote ${page}\n`);

@@ -2,9 +2,9 @@
 import { prepare } from './prepare.mjs';
 
 prepare();
-const { fixtureNames, makeFixture } = await import('../dist/test/upgrade/fixtures.js');
-const { CLUSTER_FIXTURES, makeClusterFixture } = await import('../dist/test/upgrade/cluster-fixtures.js');
-const { STANDBY_FIXTURES, makeStandbyFixture } = await import('../dist/test/upgrade/standby-fixtures.js');
+const { fixtureNames, makeFixture } = await import('../test/upgrade/fixtures.ts');
+const { CLUSTER_FIXTURES, makeClusterFixture } = await import('../test/upgrade/cluster-fixtures.ts');
+const { STANDBY_FIXTURES, makeStandbyFixture } = await import('../test/upgrade/standby-fixtures.ts');
 const makers = new Map([
   ...fixtureNames().map((name) => [name, makeFixture]),
   ...Object.keys(CLUSTER_FIXTURES).map((name) => [name, makeClusterFixture]),

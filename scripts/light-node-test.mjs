@@ -1,14 +1,14 @@
-// Loaded before each test file (`node --import`). It makes node:test cheaper.
+// Loaded before each test file (`node --import`). It makes node:test cheaper in two ways.
 //
-// node:test watches every promise, timer and socket of the process. With that it finds the test to
-// which an uncaught error belongs. A simulated cluster makes millions of promises, and watching
-// them costs 40 % more CPU time (Node.js 20 and 22; 10 % on 24).
+// Node.js keeps each source in its compile cache, so only the first process strips the types.
 //
-// This module takes the watching away. An uncaught error still fails the file and is printed, but
-// Node.js 20 and 22 name the file instead of the test.
-import { createRequire } from 'node:module';
+// node:test watches every promise, timer and socket of the process, to find the test to which an uncaught error
+// belongs. A simulated cluster makes millions of promises, so this module takes the watching away. An uncaught error
+// still fails the file and is printed.
+import { createRequire, enableCompileCache } from 'node:module';
 import { isMainThread } from 'node:worker_threads';
 
+enableCompileCache();
 // The threads of a node inherit --import, and have no use for node:test.
 if (isMainThread) {
   const hooks = createRequire(import.meta.url)('node:async_hooks');

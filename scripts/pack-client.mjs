@@ -93,12 +93,12 @@ function copyTypes() {
     for (const [, specifier] of text.matchAll(DECLARED_IN)) {
       if (!specifier.startsWith('.'))
         throw new Error(`${file}: expected types of this project only, found ${specifier}`);
-      reached.add(path.posix.join(path.posix.dirname(file), specifier.replace(/\.[jt]s$/, '.d.ts')));
+      reached.add(path.posix.join(path.posix.dirname(file), specifier.replace(/\.js$/, '.d.ts')));
     }
     const name = file.replace(/^dist\//, 'types/').replace(/\.d\.ts$/, '.d.cts');
     write(
       name,
-      text.replace(DECLARED_IN, (found) => found.replace(/\.[jt]s'$/, ".cjs'")),
+      text.replace(DECLARED_IN, (found) => found.replace(/\.js'$/, ".cjs'")),
     );
   }
 }

@@ -3,5 +3,5 @@ import path from 'node:path';
 import { prepare, root } from './prepare.mjs';
 
 prepare();
-const { takePictures } = await import('../dist/test/docs/pictures.js');
+const { takePictures } = await import('../test/docs/pictures.ts');
 for (const file of await takePictures(path.join(root, 'docs/images'))) process.stdout.write(`wrote ${file}\n`);

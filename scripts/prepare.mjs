@@ -4,7 +4,7 @@
 // Four steps, each skipped when its inputs have not changed:
 //   1. install: node_modules holds exactly what package-lock.json names, perhaps without the large packages
 //   2. generate: src/encoding/codec/generated/ from proto/*.proto
-//   3. build: dist/ from every .ts file, then the command and its threads in few files (bundle.mjs)
+//   3. build: dist/ from the sources (compile.mjs), then the command and its threads in few files (bundle.mjs)
 //   4. console: dist/console/ from src/console/ (console.mjs)
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -14,7 +14,8 @@ import { fileURLToPath } from 'node:url';
 
 export const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 
-const SOURCE_FOLDERS = ['src', 'workers', 'sim', 'bench', 'test'];
+/** The benchmarks are built, so that the time of a process that they start has no stripping of types in it. */
+export const BUILT_FOLDERS = ['src', 'workers', 'sim', 'bench'];
 const GENERATED = 'src/encoding/codec/generated';
 const STAMP = 'dist/.stamp';
 /**
@@ -133,9 +134,8 @@ function unlock() {
   fs.rmSync(path.join(root, LOCK), { force: true });
 }
 
-/** The container image is built with Node.js 24 (Dockerfile), so only older versions are refused. */
 function checkNode() {
-  if (Number.parseInt(process.versions.node) < 24) fail(`Cairn needs Node.js 26 or newer; this is ${process.version}.`);
+  if (Number.parseInt(process.versions.node) < 26) fail(`Cairn needs Node.js 26 or newer; this is ${process.version}.`);
 }
 
 // npm records what it installed in node_modules/.package-lock.json. Optional packages for other
@@ -243,31 +243,24 @@ function generate() {
   run(process.execPath, ['proto/generate.mjs'], 'The .proto files could not be compiled.');
 }
 
-function build() {
-  // Of the console, tsc compiles only modules without JSX that tests import.
-  const sources = SOURCE_FOLDERS.flatMap((folder) => list(folder, () => true)).filter(
-    (file) => !file.startsWith(`${CONSOLE}/`) || file.endsWith('.ts'),
+/** The files that become single modules of dist/. */
+export function builtSources() {
+  const files = BUILT_FOLDERS.flatMap((folder) => list(folder, () => true));
+  return files.filter(
+    (file) => file.startsWith(GENERATED) || (file.endsWith('.ts') && !file.startsWith(`${CONSOLE}/`)),
   );
-  const stamp = fingerprint([
-    ...sources,
-    'tsconfig.json',
-    'package-lock.json',
-    'scripts/prepare.mjs',
-    'scripts/bundle.mjs',
-    'scripts/commonjs.mjs',
-  ]);
+}
+
+function build() {
+  const scripts = ['prepare', 'compile', 'bundle', 'commonjs'].map((name) => `scripts/${name}.mjs`);
+  const settings = ['tsconfig.json', 'scripts/tsconfig.entries.json', 'package-lock.json'];
+  const stamp = fingerprint([...builtSources(), ...scripts, ...settings]);
   if (readText(STAMP) === stamp) return;
-  say('building (tsc)');
+  say('building');
   fs.rmSync(path.join(root, STAMP), { force: true });
-  run(process.execPath, ['node_modules/typescript/lib/tsc.js', '-p', '.'], 'The build failed.');
-  removeStaleOutput();
-  // tsc leaves plain JavaScript (the generated protobuf code) and its types where they are.
-  for (const file of list(GENERATED, () => true)) copyInto('dist', file);
+  run(process.execPath, ['scripts/compile.mjs'], 'The build failed.');
   run(process.execPath, ['scripts/bundle.mjs'], 'The command could not be bundled.');
   writeEntries();
-  // The package leaves out source maps. A pattern in `files` of package.json would make packing take minutes, because
-  // npm 12 expands it to one rule for each file, and checks every file against all rules.
-  fs.writeFileSync(path.join(root, 'dist/src/.npmignore'), '*.map\n');
   // An executable bit, since `linkCommand` and the image link the command straight to this file.
   const command = path.join(root, 'dist/src/cli/cairn.js');
   if (fs.existsSync(command)) fs.chmodSync(command, 0o755);
@@ -288,7 +281,7 @@ function buildConsole() {
   const sources = CONSOLE_INPUTS.flatMap((folder) => list(folder, () => true));
   const stamp = fingerprint([...sources, 'package-lock.json', 'scripts/console.mjs']);
   if (readText(CONSOLE_STAMP) === stamp) return;
-  say('building the console (esbuild)');
+  say('building the console');
   fs.rmSync(path.join(root, CONSOLE_STAMP), { force: true });
   run(process.execPath, ['scripts/console.mjs'], 'The console could not be built.');
   fs.writeFileSync(path.join(root, CONSOLE_STAMP), stamp);
@@ -301,26 +294,6 @@ function linkCommand() {
   if (fs.existsSync(link)) return;
   fs.rmSync(link, { force: true });
   fs.symlinkSync('../../dist/src/cli/cairn.js', link);
-}
-
-// A renamed or deleted source must not leave a module or a test behind that still runs.
-function removeStaleOutput() {
-  for (const file of SOURCE_FOLDERS.flatMap((folder) => list(`dist/${folder}`, () => true))) {
-    const source = file.slice('dist/'.length);
-    if (source.startsWith(`${GENERATED}/`) ? fs.existsSync(path.join(root, source)) : hasTypeScript(source)) continue;
-    fs.rmSync(path.join(root, file));
-  }
-}
-
-function hasTypeScript(output) {
-  const stem = output.replace(/(\.d\.ts|\.js|\.js\.map)$/, '');
-  return fs.existsSync(path.join(root, `${stem}.ts`));
-}
-
-function copyInto(folder, file) {
-  const target = path.join(root, folder, file);
-  fs.mkdirSync(path.dirname(target), { recursive: true });
-  fs.copyFileSync(path.join(root, file), target);
 }
 
 // Name, size and time of change of each input: a few milliseconds for the whole tree, where

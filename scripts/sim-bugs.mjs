@@ -4,15 +4,15 @@
 import { spawnSync } from 'node:child_process';
 import { prepare, root } from './prepare.mjs';
 
-const MUTATIONS_URL = new URL('../dist/src/base/mutations.js', import.meta.url).href;
+const MUTATIONS_URL = new URL('../src/base/mutations.ts', import.meta.url).href;
 /** Ends a test process that hangs. */
 const TIMEOUT_MS = 20 * 60_000;
 
 prepare();
 const { MUTATIONS } = await import(MUTATIONS_URL);
-const { findersOf, readTests } = await import('../dist/test/sim/planted-bugs/finders.js');
+const { findersOf, readTests } = await import('../test/sim/planted-bugs/finders.ts');
 // The tests inherit the variables that this module sets.
-await import('../dist/test/platform/backup/no-aws.js');
+await import('../test/platform/backup/no-aws.ts');
 
 const tests = readTests();
 /** Many bugs share a finder, which needs to pass only once. */
@@ -71,9 +71,8 @@ function run({ file, title }, bug) {
       beforeEach(() => plantMutations(['${bug}']));`;
     flags.push(`--import=data:text/javascript,${encodeURIComponent(source)}`);
   }
-  const compiled = `dist/test/${file.replace(/\.ts$/, '.js')}`;
   const options = { cwd: root, encoding: 'utf8', timeout: TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: Infinity };
-  const { status, stdout, stderr, error } = spawnSync(process.execPath, [...flags, compiled], options);
+  const { status, stdout, stderr, error } = spawnSync(process.execPath, [...flags, `test/${file}`], options);
   return {
     passed: status === 0 && /^# pass [1-9]/m.test(stdout),
     failed: status === 1 && /^# fail [1-9]/m.test(stdout),

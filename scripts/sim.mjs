@@ -1,11 +1,9 @@
 // `npm run sim [-- --seeds N] [--replay SEED] [--mutation NAME] [--help]`: prepares what is
 // missing, then runs simulated clusters.
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { prepare, root } from './prepare.mjs';
+import { prepare } from './prepare.mjs';
 
 prepare();
-const { main } = await import(pathToFileURL(path.join(root, 'dist/sim/main.js')).href);
+const { main } = await import('../sim/main.ts');
 process.exitCode = await main(process.argv.slice(2), {
   command: 'npm run sim --',
   out: (text) => process.stdout.write(text),

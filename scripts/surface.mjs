@@ -4,5 +4,5 @@ import path from 'node:path';
 import { prepare, root } from './prepare.mjs';
 
 prepare();
-const { builtSurface, SURFACE_FILE } = await import('../dist/test/surface/surface.js');
+const { builtSurface, SURFACE_FILE } = await import('../test/surface/surface.ts');
 fs.writeFileSync(path.join(root, SURFACE_FILE), `${(await builtSurface()).join('\n')}\n`);

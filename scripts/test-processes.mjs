@@ -16,7 +16,7 @@ const MAX_FILES_IN_PROCESS = { quick: 30, sim: 8 };
 export function sharedProcesses(files) {
   const byFolder = new Map();
   for (const file of files.filter(sharesProcess)) {
-    const folder = file.split('/')[2];
+    const folder = file.split('/')[1];
     byFolder.set(folder, [...(byFolder.get(folder) ?? []), file]);
   }
   const isolated = files.filter((file) => !sharesProcess(file)).map((file) => [file]);
@@ -41,7 +41,7 @@ export function writeEntries(processes, folder) {
     .map((files) => ({ files, totalMs: files.reduce((sum, file) => sum + expectedMs(file), 0) }))
     .toSorted((a, b) => b.totalMs - a.totalMs);
   return longestFirst.map(({ files }, rank) => {
-    const name = files[0].split('/').slice(2).join('-');
+    const name = files[0].split('/').slice(1).join('-').replace(/\.ts$/, '.js');
     const entry = path.join(folder, `${String(rank).padStart(4, '0')}-${files.length > 1 ? 'from-' : ''}${name}`);
     const imports = files.map((file) => `import '${path.relative(folder, path.join(root, file))}';\n`);
     fs.writeFileSync(entry, imports.join(''));

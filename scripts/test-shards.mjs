@@ -46,9 +46,9 @@ export const IN_EVERY_SHARD = [
   'upgrade/',
 ];
 
-/** `file` is a compiled test, such as `dist/test/base/fifo.test.js`. `shard` is a result of `parseShard`. */
+/** `file` is a path from the root, such as `test/base/fifo.test.ts`. `shard` is a result of `parseShard`. */
 export function isInShard(file, shard) {
-  if (shard === 'all' || IN_EVERY_SHARD.some((start) => file.startsWith(`dist/test/${start}`))) return true;
+  if (shard === 'all' || IN_EVERY_SHARD.some((start) => file.startsWith(`test/${start}`))) return true;
   return (createHash('sha256').update(file).digest()[HASH_BYTE] % SHARD_COUNT) + 1 === shard;
 }
 

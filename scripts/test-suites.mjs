@@ -20,7 +20,7 @@ const LARGE_PACKAGE_OF_FOLDER = {
   'deploy/openapi': CLIENT_GENERATORS,
 };
 
-/** Returns 'quick', 'system', 'sim' or 'check'. `file` is a compiled test, such as `dist/test/base/fifo.test.js`. */
+/** Returns 'quick', 'system', 'sim' or 'check'. `file` is a path from the root, such as `test/base/fifo.test.ts`. */
 export function suiteOf(file) {
   if (file.includes('.system.')) return 'system';
   if (file.includes('.sim.')) return 'sim';
@@ -41,5 +41,5 @@ export function largePackagesOf(files) {
 }
 
 function valueForFolder(table, file) {
-  return Object.entries(table).find(([folder]) => file.startsWith(`dist/test/${folder}/`))?.[1];
+  return Object.entries(table).find(([folder]) => file.startsWith(`test/${folder}/`))?.[1];
 }

@@ -3,13 +3,12 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { root } from './prepare.mjs';
 
 const RECORD = path.join(process.env.XDG_CACHE_HOME || path.join(os.homedir(), '.cache'), 'cairn/test-times.json');
 const SLOWEST_FILES_SHOWN = 5;
 
-/** Milliseconds by the path of the compiled test. */
+/** Milliseconds by the path of the test file. */
 export function recordedTimes() {
   try {
     return { ...JSON.parse(fs.readFileSync(RECORD, 'utf8')) };
@@ -23,8 +22,8 @@ export default async function* reportTimes(events) {
   const times = {};
   for await (const { type, data } of events) {
     if (type !== 'test:pass' || data.nesting !== 0 || data.skip !== undefined || data.file === undefined) continue;
-    const file = compiledPathOf(data.file);
-    if (file.startsWith('dist/test/')) times[file] = Math.round((times[file] ?? 0) + data.details.duration_ms);
+    const file = path.relative(root, data.file);
+    if (file.startsWith('test/')) times[file] = Math.round((times[file] ?? 0) + data.details.duration_ms);
   }
   const slowestFirst = Object.entries(times).toSorted(([, a], [, b]) => b - a);
   if (slowestFirst.length > SLOWEST_FILES_SHOWN) {
@@ -38,10 +37,4 @@ export default async function* reportTimes(events) {
   } catch (error) {
     yield `The times could not be recorded: ${error.message}\n`;
   }
-}
-
-/** With source maps, node:test names the TypeScript source. */
-function compiledPathOf(location) {
-  const file = path.relative(root, location.startsWith('file:') ? fileURLToPath(location) : location);
-  return file.endsWith('.ts') ? `dist/${file.slice(0, -'.ts'.length)}.js` : file;
 }

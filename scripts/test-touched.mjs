@@ -17,11 +17,11 @@ export function touchedPaths(repository) {
 }
 
 /**
- * Chooses among `candidates`, which are compiled tests. The tests that have changed come first. Then the touched
+ * Chooses among `candidates`, which are paths of tests. The tests that have changed come first. Then the touched
  * folders take turns, beginning with the folder that has the most changes.
  */
 export function touchedTests(candidates, paths) {
-  const mirrored = paths.map((name) => `dist/test/${name.replace(/^(src|test)\//, '').replace(/\.ts$/, '.js')}`);
+  const mirrored = paths.map((name) => `test/${name.replace(/^(src|test)\//, '')}`);
   const changesByFolder = new Map();
   for (const name of mirrored) {
     const folder = nearestFolder(candidates, name);
@@ -38,7 +38,7 @@ export function touchedTests(candidates, paths) {
 /** Returns the innermost folder around `name` that has a candidate, or null if that is only test/ itself. */
 function nearestFolder(candidates, name) {
   const folder = path.posix.dirname(name);
-  if (folder === 'dist/test') return null;
+  if (folder === 'test') return null;
   return testsBelow(candidates, folder).length > 0 ? folder : nearestFolder(candidates, folder);
 }
 

@@ -1,6 +1,6 @@
-// `npm test [-- WORD... [--node-test-flag=value]...]`: prepares what is missing, then runs compiled
-// tests with node:test. Without arguments it runs the quick suite (test-suites.mjs). A word chooses the files of any
-// suite that have the word in their path. Each of those files gets its own process, and source maps for stack traces.
+// `npm test [-- WORD... [--node-test-flag=value]...]`: prepares what is missing, then runs tests with node:test.
+// Without arguments it runs the quick suite (test-suites.mjs). A word chooses the files of any suite that have the word
+// in their path. Each of those files gets its own process.
 // `--system` runs the suites system and sim. `--simulated` runs only sim, and `--not-simulated` leaves sim out.
 // `--shard=N` runs one shard of the chosen files (test-shards.mjs), and `--shard=all` runs them all.
 // `--touched` adds to a shard some slow tests of the folders that the last commits touch (test-touched.mjs).
@@ -27,11 +27,10 @@ const shard = givenShard();
 const concurrency = positive('CAIRN_TEST_CONCURRENCY', os.availableParallelism() + 1);
 const timeoutMs = positive('CAIRN_TEST_TIMEOUT_SECONDS', 600) * 1000;
 const requiresPrograms = process.env.CAIRN_TEST_REQUIRE_PROGRAMS === '1';
-// With three reporters, Node.js 20 warns of a leak. A run that requires programs therefore records no times.
-const reporters = ['spec', requiresPrograms ? './scripts/test-missing.mjs' : './scripts/test-times.mjs'];
+const reporters = ['spec', './scripts/test-times.mjs', ...(requiresPrograms ? ['./scripts/test-missing.mjs'] : [])];
 
 prepare();
-const allFiles = list('dist/test', (name) => name.endsWith('.test.js'));
+const allFiles = list('test', (name) => name.endsWith('.test.ts'));
 const chosen = allFiles.filter(isChosen);
 const touched = given.includes('--touched') ? touchedInOtherShards().filter(isChosen) : [];
 const files = chosen.filter((file) => isInShard(file, shard) || touched.includes(file));
@@ -44,13 +43,12 @@ if (largePackages.length > 0) prepare(largePackages);
 const entryFolder = fs.mkdtempSync(path.join(root, '.build/test-processes-'));
 const entries = writeEntries(sharesProcesses ? sharedProcesses(files) : files.map((file) => [file]), entryFolder);
 // The tests, and all processes that they start, inherit the variables that this module sets.
-await import('../dist/test/platform/backup/no-aws.js');
+await import('../test/platform/backup/no-aws.ts');
 // Node.js parses these certificates at the start of each process, and no quick test leaves the machine.
 if (files.every((file) => suiteOf(file) === 'quick')) delete process.env.NODE_EXTRA_CA_CERTS;
 const runner = spawn(
   process.execPath,
   [
-    ...(sharesProcesses ? [] : ['--enable-source-maps']),
     '--import=./scripts/light-node-test.mjs',
     ...reporters.flatMap((reporter) => [`--test-reporter=${reporter}`, '--test-reporter-destination=stdout']),
     '--test',

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { monitorEventLoopDelay, type ELDHistogram } from 'node:perf_hooks';
+import { packageFile } from './base/package-file.ts';
 import type { ExternalIssuer } from './database/access/external-issuer.ts';
 import { passwordProblem } from './database/access/logins.ts';
 import type { NodeOptions } from './server/node/node-options.ts';
@@ -115,9 +116,7 @@ export interface Surroundings {
   readonly isTerminal?: boolean;
 }
 
-const VERSION = (
-  JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
-).version;
+const VERSION = (JSON.parse(readFileSync(packageFile('package.json'), 'utf8')) as { version: string }).version;
 
 /** How long the sockets may take to close when the disk hangs. */
 const CLOSING_MS = 500;

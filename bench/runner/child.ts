@@ -5,10 +5,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../src/base/package-file.ts';
 import { LaunchedProcess } from './launched-process.ts';
 
-/** The project's root, from dist/bench/runner/. */
-export const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..');
+export const root = path.resolve(fileURLToPath(packageFile('.')));
 
 const STOP_TIMEOUT_MS = 20_000;
 const running = new Set<Child>();

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { packageFile } from '../../src/base/package-file.ts';
 import { CairnClient } from '../../src/client/index.ts';
 import { startCairnCluster } from '../runner/cairn-cluster.ts';
 import { startCairn, type CairnNode } from '../runner/cairn-node.ts';
@@ -80,7 +81,7 @@ const STARTS: Record<SizedStore, (bench: Bench) => Promise<Store>> = {
   async one({ folder }) {
     const file = path.join(folder, 'collections');
     fs.writeFileSync(file, '');
-    const counter = new URL('../runner/count-collections.js', import.meta.url);
+    const counter = packageFile('dist/bench/runner/count-collections.js');
     counter.searchParams.set('file', file);
     const node = await startCairn(folder, [], root, process.execPath, ['env', `NODE_OPTIONS=--import=${counter.href}`]);
     return { ...cairnStore([node]), collections: () => fs.statSync(file).size };

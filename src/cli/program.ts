@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { Command, Help, type Option } from 'commander';
 import { NO_STEPS } from '../base/clock-steps.ts';
+import { packageFile } from '../base/package-file.ts';
 import { useClockSteps } from './terminal/cluster-times.ts';
 import { mayNameOptions } from '../server/config/option-names.ts';
 import { AuthError } from '../client/errors.ts';
@@ -17,7 +18,7 @@ import { commandInsteadOf, IMPOSSIBLE_SUBCOMMANDS, SUBCOMMAND_INSTEAD } from './
 import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.ts';
 import { repeatedFlagWarnings, trackRepeatedFlags } from './input/repeated-flags.ts';
 
-const MANIFEST = new URL('../../../package.json', import.meta.url);
+const MANIFEST = packageFile('package.json');
 
 interface CommandEntry {
   /** The name and its arguments. */

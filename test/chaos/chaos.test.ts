@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { sandboxObstacle } from './sandbox.ts';
 import { NETWORK_NEEDS } from './zones/network.ts';
 
-const COMMAND = fileURLToPath(new URL('./command.js', import.meta.url));
+const COMMAND = fileURLToPath(new URL('./command.ts', import.meta.url));
 /** Longer runs: `npm run chaos`. */
 const SECONDS = process.env['CAIRN_CHAOS_SECONDS'] ?? '16';
 const obstacle = sandboxObstacle();

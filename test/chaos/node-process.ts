@@ -1,9 +1,9 @@
 import { createWriteStream } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { LaunchedProcess } from '../../bench/runner/launched-process.ts';
+import { CAIRN } from '../cli/built-command.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
-const PLANTING_PROGRAM = fileURLToPath(new URL('./plant.js', import.meta.url));
+const PLANTING_PROGRAM = fileURLToPath(new URL('./plant.ts', import.meta.url));
 
 export interface NodeCommand {
   /** In front of the command line. */

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { Links } from './links.ts';
 import type { LinkRule, RelayOpened, RelayOrder, RelayTarget } from './relay-messages.ts';
 
-const PROCESS = fileURLToPath(new URL('./relay-process.js', import.meta.url));
+const PROCESS = fileURLToPath(new URL('./relay-process.ts', import.meta.url));
 
 /** A process that carries the bytes between the nodes. It ends with this one. */
 export class Relay {

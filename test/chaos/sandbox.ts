@@ -2,7 +2,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 
-const COMMAND = fileURLToPath(new URL('./command.js', import.meta.url));
+const COMMAND = fileURLToPath(new URL('./command.ts', import.meta.url));
 const INSIDE = 'CAIRN_CHAOS_INSIDE';
 const TERMINATED = 143;
 

@@ -12,6 +12,7 @@ import { keyLine, type MasterKey } from '../../src/encoding/codec/encryption-key
 import { openTarget } from '../../src/platform/backup/open-target.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeRandom } from '../../src/platform/node-random.ts';
+import '../platform/backup/no-aws.ts';
 import { startServer } from '../server/api/binary/harness.ts';
 import { deletion, folderOf, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
 import { testKey } from '../encoding/codec/test-keys.ts';

@@ -12,7 +12,7 @@ function headingsOf(help: string): string[] {
 }
 
 test('the help groups the commands under the headings of the guide', async () => {
-  const guide = readFileSync(new URL('../../../docs/guides/cli.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../docs/guides/cli.md', import.meta.url), 'utf8');
   const section = guide.split('\n## ').find((text) => text.startsWith('Commands\n'))!;
   assert.deepEqual(headingsOf(await helpOf()), ['Options', ...section.match(/(?<=^### ).*/gm)!, 'Examples']);
 });

@@ -1,10 +1,9 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import type { PlaygroundNode } from '../../src/cli/commands/dev/playground/playground.ts';
+import { CAIRN } from './built-command.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const LIMIT_MS = 100_000;
 
 const running = new Set<ChildProcess>();

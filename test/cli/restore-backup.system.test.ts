@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
+import '../platform/backup/no-aws.ts';
 import { startFixture } from '../server/api/http/http-fixture.ts';
 import { peopledAccess } from '../database/access/memory-access.ts';
 import { startServer } from '../server/api/binary/harness.ts';

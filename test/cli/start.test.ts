@@ -6,9 +6,9 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { layerOf } from '../tidy/rules.ts';
+import { CAIRN } from './built-command.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
 /** The files that a command line loads, from the root of the project, as coverage reports them. */
 function loadedBy(t: TestContext, commandLine: readonly string[]): string[] {

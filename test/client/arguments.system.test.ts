@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { startServer } from '../server/api/binary/harness.ts';
 import type { CallReport } from './hostile-calls.ts';
 
-const HOSTILE_CALLS = fileURLToPath(new URL('./hostile-calls.js', import.meta.url));
+const HOSTILE_CALLS = fileURLToPath(new URL('./hostile-calls.ts', import.meta.url));
 
 test('whatever a method is given, its promise is rejected and nothing else happens to the process', async (t) => {
   const { server, service } = await startServer(t);

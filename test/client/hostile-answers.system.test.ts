@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { Prng } from '../../sim/prng.ts';
 import { PROTOCOL_MAGIC, encodeResponseFrame, type ResponseFields } from '../../src/encoding/codec/client-protocol.ts';
 
-const ORDINARY_CALLS = fileURLToPath(new URL('./ordinary-calls.js', import.meta.url));
+const ORDINARY_CALLS = fileURLToPath(new URL('./ordinary-calls.ts', import.meta.url));
 const HELLO: ResponseFields = {
   id: 1,
   hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 3, nodeId: 'n1', clusterId: 'c' },

@@ -12,7 +12,7 @@ import {
   type WatchOptions,
 } from '../../src/client/index.ts';
 
-// A program of its own, as a user's: `node hostile-calls.js PORT`. It calls every method with every
+// A program of its own, as a user's: `node hostile-calls.ts PORT`. It calls every method with every
 // hostile argument and prints what became of each call. Whatever is thrown outside of a promise
 // ends it, with its message on stderr.
 

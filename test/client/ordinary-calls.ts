@@ -1,6 +1,6 @@
 import { CairnClient } from '../../src/client/index.ts';
 
-// A program of its own, as a user's: `node ordinary-calls.js PORT`. Its calls are all right; what
+// A program of its own, as a user's: `node ordinary-calls.ts PORT`. Its calls are all right; what
 // the node answers is not. It prints how many calls settled. Whatever is thrown outside of a
 // promise ends it, with its message on stderr.
 

@@ -4,6 +4,7 @@ import path from 'node:path';
 import test from 'node:test';
 import type { Locator } from 'playwright-core';
 import { temporaryDirectory, until } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
 import { NO_BROWSER, openConsole, replaceText } from './console-page.ts';
 
 const SCHEMA =

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { CAIRN } from '../cli/built-command.ts';
 import type { ConsolePage } from './console-page.ts';
 
-export const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 export const LANGUAGES = ['curl', 'TypeScript', 'Command line'];
 
 /** Returns what the program prints. */
 export async function run(program: string, ...words: string[]): Promise<string> {
   // There `cairn-kv/client` is this package.
-  const cwd = fileURLToPath(new URL('../../..', import.meta.url));
+  const cwd = fileURLToPath(new URL('../..', import.meta.url));
   return (await promisify(execFile)(program, words, { cwd })).stdout;
 }
 

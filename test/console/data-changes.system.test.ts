@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Page, Route } from 'playwright-core';
+import { CAIRN } from '../cli/built-command.ts';
 import { until } from '../integration/data-directory.ts';
 import { NO_BROWSER, openConsole, openSharedConsole, replaceText, tooWide, type ConsolePage } from './console-page.ts';
-import { CAIRN, run, runCopiedCode } from './copied-code.ts';
+import { run, runCopiedCode } from './copied-code.ts';
 
 const BROWSER = { skip: NO_BROWSER };
 const PHONE = { viewport: { width: 390, height: 844 } };

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
+import { CAIRN } from '../cli/built-command.ts';
 import { temporaryDirectory } from '../integration/data-directory.ts';
 import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-page.ts';
-import { CAIRN, run } from './copied-code.ts';
+import { run } from './copied-code.ts';
 
 test('a half-typed time gives no command to restore', { skip: NO_BROWSER }, async (t) => {
   const browser = { locale: 'en-US', timezoneId: 'UTC', viewport: { width: 390, height: 844 } };

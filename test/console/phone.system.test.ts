@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { temporaryDirectory } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
 import { NO_BROWSER, openConsole, tooWide } from './console-page.ts';
 
 const LONG = 'customers_of_the_northern_region_and_abroad';

@@ -3,10 +3,11 @@ import fs from 'node:fs';
 import test from 'node:test';
 import { gzipSync } from 'node:zlib';
 import type { Page, Route } from 'playwright-core';
+import { CAIRN } from '../cli/built-command.ts';
 import type { Cluster } from '../integration/cluster-processes.ts';
 import { until } from '../integration/data-directory.ts';
 import { NO_BROWSER, openSharedConsole } from './console-page.ts';
-import { CAIRN, LANGUAGES, run, runCopiedCode } from './copied-code.ts';
+import { LANGUAGES, run, runCopiedCode } from './copied-code.ts';
 
 async function putMany(cluster: Cluster, prefix: string, keys: number): Promise<void> {
   const body = JSON.stringify(Object.fromEntries(Array.from({ length: keys }, (_, i) => [prefix + i, i])));

@@ -14,7 +14,7 @@ import type { ContainerCommands } from './container-commands.ts';
 import { NODES, type NodeName } from './deployed-cluster.ts';
 
 const run = promisify(execFile);
-const REMOVE_PROJECT = fileURLToPath(new URL('remove-project.js', import.meta.url));
+const REMOVE_PROJECT = fileURLToPath(new URL('remove-project.ts', import.meta.url));
 
 /**
  * A Compose file under its own name and port, so that it does not touch a cluster that somebody runs.

@@ -8,6 +8,7 @@ import { gunzipSync } from 'node:zlib';
 import { openTarget } from '../../src/platform/backup/open-target.ts';
 import { NODES } from '../integration/cluster-processes.ts';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
 import { NatsServer } from '../platform/sinks/nats-server.ts';
 import { batchesOfFiles, batchOfMessage, firstArrivals, reachOf, type Batch } from './feeds/arrivals.ts';
 import { FeedingCluster } from './feeds/feeding-cluster.ts';

@@ -77,7 +77,7 @@ class StandIn {
 }
 
 function composeValue(variable: string): string {
-  const compose = readFileSync(new URL('../../../compose.yaml', import.meta.url), 'utf8');
+  const compose = readFileSync(new URL('../../compose.yaml', import.meta.url), 'utf8');
   return new RegExp(`${variable}: '?(\\w+)`).exec(compose)![1]!;
 }
 

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'yaml';
 import { temporaryDirectory } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
 import { CHART, render, type KubeObject } from './helm-chart.ts';
 import { missing } from './tool.ts';
 

@@ -3,6 +3,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { temporaryDirectory } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
 import { CHART, helm, IMAGE, render } from './helm-chart.ts';
 import { missing } from './tool.ts';
 

@@ -8,6 +8,7 @@ import { test } from 'node:test';
 import { parse } from 'yaml';
 import type { KubeApiserver } from '../../bench/runner/kube-apiserver.ts';
 import { temporaryDirectory } from '../integration/data-directory.ts';
+import '../platform/backup/no-aws.ts';
 import { projectRoot } from '../tidy/source-tree.ts';
 import { CHART, CORE, create, helm, IMAGE, render, startApiserver, type KubeObject } from './helm-chart.ts';
 import { missing } from './tool.ts';

@@ -4,12 +4,13 @@ import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { localPort } from '../../bench/runner/loopback.ts';
 import { claim, markerAtHead } from '../../src/streams/backup/ownership.ts';
 import { changesName } from '../../src/streams/backup/format/names.ts';
 import { revisionAtMs } from '../../src/base/times.ts';
+import { CAIRN } from '../cli/built-command.ts';
+import '../platform/backup/no-aws.ts';
 import { MemoryBackup } from '../streams/backup/backup-fixture.ts';
 import { keyIdText } from '../../src/base/key-id.ts';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.ts';
@@ -25,7 +26,6 @@ import { placeBehaviours } from '../platform/backup/target-conformance.ts';
 import { MINIO_BUCKET as BUCKET, MINIO_KEYS as KEYS, MINIO_KMS_KEY, MinioServer } from './minio-server.ts';
 import { missing } from './tool.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const skip = missing('minio');
 
 type Variables = Record<string, string>;

@@ -206,7 +206,7 @@ test('a library that does not load fails the attempt, and the next one loads it'
   const hooks = `
     let isGone = true;
     export function resolve(name, context, next) {
-      if (!isGone || !name.endsWith('nats-connection.js')) return next(name, context);
+      if (!isGone || !name.endsWith('nats-connection.ts')) return next(name, context);
       isGone = false;
       return next('./gone.js', context);
     }`;

@@ -1,6 +1,6 @@
 // Removes all that a Compose project has made, once its standard input ends. It is a process of its
 // own and outlives the test's, so it also cleans up after a test that was interrupted or killed.
-//   node remove-project.js docker cairn-test-1234
+//   node remove-project.ts docker cairn-test-1234
 import { spawnSync } from 'node:child_process';
 
 const [engine = '', project = ''] = process.argv.slice(2);

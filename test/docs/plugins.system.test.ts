@@ -4,10 +4,10 @@ import { execFile, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import type { PluginsJson } from '../../src/base/plugin-json.ts';
 import { CairnClient } from '../../src/client/index.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { runCli } from '../cli/run-cli.ts';
 import { afterwards, inParallel, temporaryDirectory, until } from '../integration/data-directory.ts';
 import { startServer, type ServerProcess } from '../integration/server-process.ts';
@@ -15,7 +15,6 @@ import { projectRoot } from '../tidy/source-tree.ts';
 import { read } from './pages.ts';
 
 const GUIDE = read('docs/guides/plugins.md');
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const NO_CURL = spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed';
 
 interface Step {

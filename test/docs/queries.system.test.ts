@@ -9,7 +9,7 @@ import { startInProcess } from '../integration/node-in-process.ts';
 import { read, tableRows } from './pages.ts';
 
 const PAGE = 'docs/guides/queries.md';
-const CLIENT = new URL('../../src/client/index.js', import.meta.url).href;
+const CLIENT = new URL('../../src/client/index.ts', import.meta.url).href;
 const NO_CURL = spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed';
 const run = promisify(execFile);
 

@@ -2,18 +2,17 @@ import assert from 'node:assert/strict';
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { roundedText } from '../../bench/runner/report.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.ts';
 import { startInProcess } from '../integration/node-in-process.ts';
 import { read } from './pages.ts';
 
 const README = read('README.md');
 const SPEED = /^## Speed\n(.*?)^## /ms.exec(README)![1]!;
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
-const CLIENT = new URL('../../src/client/index.js', import.meta.url).href;
+const CLIENT = new URL('../../src/client/index.ts', import.meta.url).href;
 const REVISION = /\b\d{15,16}\b/g;
 const NO_CURL = spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed';
 

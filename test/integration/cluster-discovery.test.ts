@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import { Loopback } from '../../bench/runner/loopback.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { runCli } from '../cli/run-cli.ts';
 import { afterwards, temporaryDirectory, until } from './data-directory.ts';
-import { CAIRN, failingServer, FREE_PORTS, startServer } from './server-process.ts';
+import { failingServer, FREE_PORTS, startServer } from './server-process.ts';
 
 async function discovering(): Promise<(number: number, count: number) => string[]> {
   const loopback = await Loopback.claim();

@@ -6,13 +6,12 @@ import { Agent } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { CairnClient } from '../../src/client/index.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { afterwards, put, SMALL, temporaryDirectory, until } from './data-directory.ts';
 import { call } from './http-call.ts';
 import { startServer, type ServerProcess } from './server-process.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const DESCRIPTORS = 256;
 /** The node holds 32 spare descriptors for files. In a shortage, the peer port may take 8 of them, and health checks 4. */
 const MIN_FOR_STORE = 20;

@@ -8,9 +8,10 @@ import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
 import { FolderTarget } from '../../src/platform/backup/folder-target.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { afterwards, put, temporaryDirectory, until, valueOf } from './data-directory.ts';
 import { call, keepAliveAgent, member } from './http-call.ts';
-import { CAIRN, startServer, type ServerProcess } from './server-process.ts';
+import { startServer, type ServerProcess } from './server-process.ts';
 
 const NOBODY = 65534;
 const AS_NOBODY = {

@@ -5,18 +5,17 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Loopback } from '../../bench/runner/loopback.ts';
 import { CairnClient } from '../../src/client/index.ts';
 import { NodeNetwork } from '../../src/platform/network/node-network.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { runCli } from '../cli/run-cli.ts';
 import { CertificateFolder } from './certificate-folder.ts';
 import { afterwards, temporaryDirectory, until } from './data-directory.ts';
 import { PUBLIC_NAME, PUBLIC_ROOT, writePublicCertificate } from './public-authority.ts';
 import { failingServer, startServer, type ServerProcess } from './server-process.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const TRUST = { ca: PUBLIC_ROOT, serverName: PUBLIC_NAME };
 
 /** Of the certificates at the ports for clients, each checked against the root alone. */

@@ -1,8 +1,7 @@
 import type { ChildProcess } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { LaunchedProcess } from '../../bench/runner/launched-process.ts';
+import { CAIRN } from '../cli/built-command.ts';
 
-export const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 export const FREE_PORTS = ['--http-port', '0', '--management-port', '0', '--client-port', '0', '--peer-port', '0'];
 
 /** Tests start hundreds of nodes. These variables make a start cheaper, and flags override them. */

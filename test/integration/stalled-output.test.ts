@@ -4,12 +4,11 @@ import { once } from 'node:events';
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
+import { CAIRN } from '../cli/built-command.ts';
 import { missing } from '../deploy/tool.ts';
 import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.ts';
 import { FREE_PORTS } from './server-process.ts';
 
-const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const skip = process.platform === 'linux' ? (missing('script') ?? false) : 'this test needs the `script` of Linux';
 const BATCH = JSON.stringify(Object.fromEntries(Array.from({ length: 3000 }, (_, i) => [`k${i}`, i])));
 

@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CairnClient } from '../../src/client/index.ts';
+import { CairnClient } from 'cairn-kv';
 
 const PREFIX = 'user:load:';
 const WRITE_INTERVAL_MS = 100;

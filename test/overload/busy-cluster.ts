@@ -6,13 +6,13 @@ import path from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { Child, root, runTool } from '../../bench/runner/child.ts';
+import { Child, runTool } from '../../bench/runner/child.ts';
 import { localPort } from '../../bench/runner/loopback.ts';
 import { errorMessage } from '../../src/base/error-message.ts';
+import { CAIRN } from '../cli/built-command.ts';
 import { Clients, framesOf, portsFrom, type Ports } from './clients.ts';
 import type { Saturation } from './saturation.ts';
 
-const CAIRN = path.join(root, 'dist/src/cli/cairn.js');
 const NODE_IDS = ['n1', 'n2', 'n3'];
 const STORED_KEYS = 100_000;
 const KEYS_PER_BATCH = 5000;
@@ -128,7 +128,7 @@ export async function runBusyCluster(folder: string, hasTls: boolean): Promise<b
   await nodes[2]!.stop();
   const workerData: Saturation = { ports: busy.ports, ca, reads: newCounter(), writes: newCounter() };
   const untilWatched = await watchWrites(busy, workerData.writes);
-  const load = new Worker(new URL('saturation.js', import.meta.url), { workerData });
+  const load = new Worker(new URL('saturation.ts', import.meta.url), { workerData });
   load.unref();
   const startedMs = performance.now();
   await sleep(HEAD_START_MS);

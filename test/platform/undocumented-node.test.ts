@@ -9,7 +9,7 @@ function withOtherNode(change: string, program: string): string {
   const script = `
     ${change};
     require('node:module').syncBuiltinESMExports();
-    const load = (name) => import('${new URL('../../src/platform/', import.meta.url).href}' + name + '.js');
+    const load = (name) => import('${new URL('../../src/platform/', import.meta.url).href}' + name + '.ts');
     (async () => { ${program} })();`;
   return execFileSync(process.execPath, ['-e', script], { encoding: 'utf8' });
 }

@@ -26,7 +26,7 @@ executorConformance('the simulated executor', () => {
 });
 
 function realExecutor(backgroundThreads: number): PiscinaExecutor<ConformanceJobs> {
-  return new PiscinaExecutor({ workerUrl: new URL('./conformance-worker.js', import.meta.url), backgroundThreads });
+  return new PiscinaExecutor({ workerUrl: new URL('./conformance-worker.ts', import.meta.url), backgroundThreads });
 }
 
 executorConformance('the real executor', () => {

@@ -1,21 +1,16 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../src/base/package-file.ts';
 
 /** Paths from the project's root with forward slashes, each with the file's text. */
 export type SourceTree = ReadonlyMap<string, string>;
 
 const CODE_FOLDERS = ['src', 'workers', 'sim', 'bench', 'test'];
 
-/** The folder that holds package.json, from wherever this compiled file lies. */
+/** The folder that holds package.json. */
 export function projectRoot(): string {
-  let directory = path.dirname(fileURLToPath(import.meta.url));
-  while (!fs.existsSync(path.join(directory, 'package.json'))) {
-    const parent = path.dirname(directory);
-    if (parent === directory) throw new Error('expected package.json in a folder above this test, found none');
-    directory = parent;
-  }
-  return directory;
+  return path.resolve(fileURLToPath(packageFile('.')));
 }
 
 /** Every TypeScript source that people wrote; generated code is left out. */

@@ -14,22 +14,22 @@ interface TestShards {
 const script = pathToFileURL(path.join(projectRoot(), 'scripts/test-shards.mjs'));
 const { SHARD_COUNT, IN_EVERY_SHARD, isInShard } = (await import(script.href)) as TestShards;
 const files = fs
-  .readdirSync(path.join(projectRoot(), 'dist/test'), { recursive: true, encoding: 'utf8' })
-  .filter((file) => file.endsWith('.test.js'))
-  .map((file) => `dist/test/${file}`)
+  .readdirSync(path.join(projectRoot(), 'test'), { recursive: true, encoding: 'utf8' })
+  .filter((file) => file.endsWith('.test.ts'))
+  .map((file) => `test/${file}`)
   .toSorted();
 const numbers = Array.from({ length: SHARD_COUNT }, (_, i) => i + 1);
 
 test('a test file is in exactly one shard, unless it is listed for every shard', () => {
   for (const file of files) {
-    const isListed = IN_EVERY_SHARD.some((start) => file.startsWith(`dist/test/${start}`));
+    const isListed = IN_EVERY_SHARD.some((start) => file.startsWith(`test/${start}`));
     assert.equal(numbers.filter((shard) => isInShard(file, shard)).length, isListed ? SHARD_COUNT : 1, file);
     assert.ok(isInShard(file, 'all'), file);
   }
 });
 
 test('each path that is listed for every shard has a test file', () => {
-  const unused = IN_EVERY_SHARD.filter((start) => !files.some((file) => file.startsWith(`dist/test/${start}`)));
+  const unused = IN_EVERY_SHARD.filter((start) => !files.some((file) => file.startsWith(`test/${start}`)));
   assert.deepEqual(unused, []);
 });
 

@@ -15,24 +15,24 @@ interface TestTouched {
 
 const script = pathToFileURL(path.join(projectRoot(), 'scripts/test-touched.mjs'));
 const { MAX_TOUCHED_FILES, touchedPaths, touchedTests } = (await import(script.href)) as TestTouched;
-const compiled = (...names: string[]): string[] => names.map((name) => `dist/test/${name}.test.js`);
-const CANDIDATES = compiled('cli/a', 'cli/b', 'cli/sql/a', 'client/a', 'deploy/a', 'deploy/b');
+const testFiles = (...names: string[]): string[] => names.map((name) => `test/${name}.test.ts`);
+const CANDIDATES = testFiles('cli/a', 'cli/b', 'cli/sql/a', 'client/a', 'deploy/a', 'deploy/b');
 
 test('a path chooses the tests of the nearest folder that has some', () => {
-  assert.deepEqual(touchedTests(CANDIDATES, ['src/cli/sql/types/x.ts']), compiled('cli/sql/a'));
-  assert.deepEqual(touchedTests(CANDIDATES, ['src/cli/x.ts']), compiled('cli/a', 'cli/b', 'cli/sql/a'));
+  assert.deepEqual(touchedTests(CANDIDATES, ['src/cli/sql/types/x.ts']), testFiles('cli/sql/a'));
+  assert.deepEqual(touchedTests(CANDIDATES, ['src/cli/x.ts']), testFiles('cli/a', 'cli/b', 'cli/sql/a'));
   assert.deepEqual(touchedTests(CANDIDATES, ['README.md', 'src/base/x.ts']), []);
 });
 
 test('changed tests come first, and then the folders take turns by their number of changes', () => {
   const paths = ['src/client/x.ts', 'deploy/x.cfg', 'deploy/y.cfg', 'test/cli/sql/a.test.ts'];
-  assert.deepEqual(touchedTests(CANDIDATES, paths), compiled('cli/sql/a', 'deploy/a', 'client/a', 'deploy/b'));
+  assert.deepEqual(touchedTests(CANDIDATES, paths), testFiles('cli/sql/a', 'deploy/a', 'client/a', 'deploy/b'));
 });
 
 test('a change to every folder adds a limited number of tests', () => {
   const names = Array.from({ length: 100 }, (_, i) => `folder-${i}/a`);
   const paths = names.flatMap((name) => [`src/${name}.ts`, `test/${name}.test.ts`]);
-  assert.equal(touchedTests(compiled(...names), paths).length, MAX_TOUCHED_FILES);
+  assert.equal(touchedTests(testFiles(...names), paths).length, MAX_TOUCHED_FILES);
 });
 
 const skip = spawnSync('git', ['--version']).status !== 0 && 'git is not installed';

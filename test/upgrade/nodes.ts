@@ -17,7 +17,7 @@ const FLAGS = [
   ['--workers', '1'],
   ['--history-window', '1d'],
 ].flat();
-const SHIFTED_CLOCK = new URL('./shifted-clock.js', import.meta.url);
+const SHIFTED_CLOCK = new URL('./shifted-clock.ts', import.meta.url);
 
 // The time limit of a test file sends SIGTERM. A regular exit then kills the launched processes.
 process.once('SIGTERM', () => process.exit(143));

@@ -70,7 +70,7 @@ const LONG_TTL = { ttlSeconds: 1e9 };
 const LAST_KEYS = Array.from({ length: 8 }, (_, i) => `last:${i}`);
 /** The feed is paused before it has anything to send. */
 const UNUSED_URL = 'http://sink.invalid';
-const HOLDER = fileURLToPath(new URL('./dying-holder.js', import.meta.url));
+const HOLDER = fileURLToPath(new URL('./dying-holder.ts', import.meta.url));
 
 /**
  * Starts the founders and leaves the nodes killed. Of three founders, n3 gives its partitions to n4

@@ -11,7 +11,7 @@ import { plainFigure } from '../../runner/statistics.ts';
 import { comparison, CONNECTIONS, measure, startPeer, startWithPlugin, type Server } from './calls.ts';
 
 const BAR: Bar = { reach: 1 / 3, aim: 2 / 3, better: 'higher' };
-const TRAINER = path.join(root, 'dist/test/bench/trained-models.js');
+const TRAINER = path.join(root, 'test/bench/trained-models.ts');
 const BATCH = 100;
 const BATCH_CONNECTIONS = 8;
 

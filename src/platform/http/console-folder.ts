@@ -1,9 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../base/package-file.ts';
 import type { ConsoleFile } from '../../ports/http.ts';
 
 /** Where `scripts/console.mjs` puts the built console. */
-const FOLDER = fileURLToPath(new URL('../../../console/', import.meta.url));
+const FOLDER = fileURLToPath(packageFile('dist/console/'));
 
 /**
  * The files of the console, each with its compressed twins `.gz` and `.br`. None if it was not

@@ -6,10 +6,11 @@ import { createRequire } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { CairnError } from '../../base/errors.ts';
+import { packageFile } from '../../base/package-file.ts';
 import type { PluginDefinition } from '../../ports/plugins.ts';
 import { howToInstall, isInstalled } from '../process/optional-package.ts';
 
-const MODELS = new URL('../../plugins/models/index.js', import.meta.url);
+const MODELS = packageFile('dist/src/plugins/models/index.js');
 const MODELS_RUNTIME = 'onnxruntime-web';
 const PACKAGE = /^((?:@[^/]+\/)?[^/.@][^/]*)(\/.+)?$/;
 /** The conditions of `exports` that hold for `import` in Node.js. */

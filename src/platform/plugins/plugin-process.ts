@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { hostName } from '../../base/host-name.ts';
 import type { Logger } from '../../base/logger.ts';
+import { packageFile } from '../../base/package-file.ts';
 import type { FromPlugin, StartMessage, ToPlugin } from '../../base/plugin-messages.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PluginDefinition, PluginEvents, PluginProcess, PluginProcesses } from '../../ports/plugins.ts';
@@ -21,7 +22,7 @@ import type { X509Certificate } from 'node:crypto';
 import { certificatesIn } from '../network/certificate-expiry.ts';
 
 /** The worker is not bundled, so that it shares the client's classes with the plugins that import them. */
-const WORKER = fileURLToPath(new URL('../../../workers/plugin-process.js', import.meta.url));
+const WORKER = fileURLToPath(packageFile('dist/workers/plugin-process.js'));
 /** V8 and the thread that watches the process begin their last line like this. */
 const FATAL = 'FATAL ERROR: ';
 /** The pipes close when the process exits, unless a child of the process still holds them open. */

@@ -4,8 +4,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../base/package-file.ts';
 
-const ROOT = path.resolve(fileURLToPath(new URL('../../../..', import.meta.url)));
+const ROOT = path.resolve(fileURLToPath(packageFile('.')));
 
 /** Tells whether Cairn's own code can import the package, without loading it. */
 export function isInstalled(name: string): boolean {

@@ -5,6 +5,7 @@ import { accessSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 import { Worker } from 'node:worker_threads';
+import { packageFile } from '../../base/package-file.ts';
 import { SMALL_HEAP } from './worker-heap.ts';
 
 /** Throws if the process is at its limit of threads. Other failures come as the `error` event of the thread. */
@@ -24,7 +25,7 @@ export function readPoolCode(): { readonly workerUrl: URL; readonly code: string
 }
 
 function bundleUrl(name: string): URL {
-  return new URL(`../../../bundle/workers/${name}.js`, import.meta.url);
+  return packageFile(`dist/bundle/workers/${name}.js`);
 }
 
 /** Reads the bundle of workers/NAME.ts. Throws if the installation lacks it, or has only a part of it. */

@@ -2,6 +2,7 @@
 // take the address of the plugin as that of a server. The protocol writes versions as strings.
 
 import { createRequire } from 'node:module';
+import { packageFile } from '../../base/package-file.ts';
 import type { Plugin, RouteRequest } from '../runtime/types.ts';
 import { readInferenceRequest } from './inference-request.ts';
 import type { Models } from './models.ts';
@@ -11,7 +12,7 @@ import { elementsOf, type TensorSpec } from './tensor.ts';
 const PLATFORM = 'onnx_onnxv1';
 
 export function addInferenceRoutes(plugin: Plugin, models: Models): void {
-  const { version } = createRequire(import.meta.url)('../../../../package.json') as { version: string };
+  const { version } = createRequire(packageFile('.'))('./package.json') as { version: string };
   // The protocol's OpenAPI description has the slash, and its text and its clients have none.
   for (const path of ['/v2', '/v2/']) addRoute(plugin, 'GET', path, () => ({ name: 'cairn', version, extensions: [] }));
   addRoute(plugin, 'GET', '/v2/health/live', () => ({ live: true }));

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import type { HostNamespace } from '../host-namespace.ts';
 import type { Order, Program, Reply } from './application-process.ts';
 
-const PROCESS = fileURLToPath(new URL('./application-process.js', import.meta.url));
+const PROCESS = fileURLToPath(new URL('./application-process.ts', import.meta.url));
 
 /**
  * A user's program inside a zone. Unlike the clients in this process, it meets the delays and the

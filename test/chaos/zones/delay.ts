@@ -6,7 +6,7 @@ import { findNetemObstacle } from '../host-namespace.ts';
 import { run } from '../system.ts';
 import { bridgeOf, otherZones, subnetOf, ZONES, type Geography } from './geography.ts';
 
-const PROCESS = fileURLToPath(new URL('./delay-process.js', import.meta.url));
+const PROCESS = fileURLToPath(new URL('./delay-process.ts', import.meta.url));
 const DEVICE = 'delay0';
 const ROUTING_TABLE = '100';
 const RULE_PRIORITY = '20';

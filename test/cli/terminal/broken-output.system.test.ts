@@ -3,9 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
-
-const CAIRN = fileURLToPath(new URL('../../../src/cli/cairn.js', import.meta.url));
+import { CAIRN } from '../built-command.ts';
 
 /** A file that each write fails on, as on a full disk. */
 function unwritable(t: TestContext): number {

@@ -62,7 +62,7 @@ test('the error of a node is cleaned, and the colours of the command stay', asyn
 test('the log of a node on a terminal is cleaned', async (t) => {
   if (obstacle !== false) return t.skip(obstacle);
   const file = join(temporaryDirectory(t), 'log.mjs');
-  const module = JSON.stringify(new URL('../../../src/cli/commands/admin/serve/node-log.js', import.meta.url).href);
+  const module = JSON.stringify(new URL('../../../src/cli/commands/admin/serve/node-log.ts', import.meta.url).href);
   const text = JSON.stringify(SEQUENCES);
   const log = `logger.warn({ user: ${text}, err: new Error(${text}) }, ${text})`;
   writeFileSync(file, `const { logger } = await (await import(${module})).openNodeLog('info'); ${log};`);

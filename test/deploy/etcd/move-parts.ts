@@ -4,10 +4,11 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { Child } from '../../../bench/runner/child.ts';
 import { localPort } from '../../../bench/runner/loopback.ts';
+import { CAIRN } from '../../cli/built-command.ts';
 import { runCli, type Ran } from '../../cli/run-cli.ts';
 import { afterwards, temporaryDirectory, TIMEOUT_MS, until } from '../../integration/data-directory.ts';
 import { member } from '../../integration/http-call.ts';
-import { CAIRN, startServer } from '../../integration/server-process.ts';
+import { startServer } from '../../integration/server-process.ts';
 
 export function untilPrinted(child: Child, text: string): Promise<true> {
   return child.line((line) => line.includes(text) || null, TIMEOUT_MS);

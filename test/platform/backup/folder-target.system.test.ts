@@ -25,8 +25,8 @@ async function inFolder(body: (folder: string, target: FolderTarget) => Promise<
 function startWriter(folder: string, script: string): ChildProcess {
   const url = (file: string): string => JSON.stringify(new URL(`../../../src/platform/${file}`, import.meta.url).href);
   const setup = `
-    const { FolderTarget } = await import(${url('backup/folder-target.js')});
-    const { NodeClock } = await import(${url('node-clock.js')});
+    const { FolderTarget } = await import(${url('backup/folder-target.ts')});
+    const { NodeClock } = await import(${url('node-clock.ts')});
     const target = new FolderTarget(${JSON.stringify(folder)}, new NodeClock());`;
   const args = ['--input-type=module', '--eval', setup + script];
   return spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import { newMark } from '../../../src/platform/child-processes/process-tree.ts';
 
-const MODULE = new URL('../../../src/platform/child-processes/process-tree.js', import.meta.url).href;
+const MODULE = new URL('../../../src/platform/child-processes/process-tree.ts', import.meta.url).href;
 
 test('a tree has its orphans, but not what an older server starts with its mark', async (t) => {
   if (!existsSync('/proc/self')) return t.skip('only /proc tells starts within a second apart');

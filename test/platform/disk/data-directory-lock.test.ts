@@ -92,7 +92,7 @@ test('a file system that refuses new names is an error, not an endless loop', ()
 
 test('kill -9 of the holder frees the directory', () =>
   inDirectory(async (directory) => {
-    const module = new URL('../../../src/platform/disk/data-directory-lock.js', import.meta.url).href;
+    const module = new URL('../../../src/platform/disk/data-directory-lock.ts', import.meta.url).href;
     const script = `
       const { DataDirectoryLock } = await import(${JSON.stringify(module)});
       globalThis.lock = DataDirectoryLock.acquire(${JSON.stringify(directory)});

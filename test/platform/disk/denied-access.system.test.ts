@@ -3,8 +3,9 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { CAIRN } from '../../cli/built-command.ts';
 import { SMALL, temporaryDirectory } from '../../integration/data-directory.ts';
-import { CAIRN, FREE_PORTS, startServer } from '../../integration/server-process.ts';
+import { FREE_PORTS, startServer } from '../../integration/server-process.ts';
 
 const NOBODY = 65534;
 const AS_NOBODY = { uid: NOBODY, gid: NOBODY, encoding: 'utf8', timeout: 60_000 } as const;

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { getSystemErrorName } from 'node:util';
 import { errorCodeOf } from '../../../src/platform/disk/error-code.ts';
 
-const SOURCE = new URL('../../../../src/', import.meta.url);
+const SOURCE = new URL('../../../src/', import.meta.url);
 
 test('the source compares only those system error codes that Node.js or errorCodeOf really reports', () => {
   const unreported = Object.entries(constants.errno).filter(([name, errno]) => getSystemErrorName(-errno) !== name);

@@ -111,7 +111,7 @@ test('the proxy variables apply only with NODE_USE_ENV_PROXY, and no request loa
   const urls = ['http://store.test', 'http://s3.inside.test', 'https://store.test'].map((url) => `${url}:${port}`);
   const script = `
     import dns from 'node:dns';
-    import { sendRequest } from '${new URL('../../../src/platform/http/send-request.js', import.meta.url).href}';
+    import { sendRequest } from '${new URL('../../../src/platform/http/send-request.ts', import.meta.url).href}';
     dns.lookup = (name, options, done) => process.nextTick(done, null, [{ address: '127.0.0.1', family: 4 }]);
     for (const url of ${JSON.stringify(urls)})
       console.log(await sendRequest(new URL(url), {}).then((response) => response.text(), (error) => error.code ?? error.message));

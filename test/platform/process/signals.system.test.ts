@@ -6,10 +6,11 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../../bench/runner/loopback.ts';
+import { CAIRN } from '../../cli/built-command.ts';
 import { obstacle, onTerminal } from '../../cli/on-terminal.ts';
 import { runCli } from '../../cli/run-cli.ts';
 import { afterwards, SMALL, temporaryDirectory, until } from '../../integration/data-directory.ts';
-import { CAIRN, FREE_PORTS, startServer } from '../../integration/server-process.ts';
+import { FREE_PORTS, startServer } from '../../integration/server-process.ts';
 
 /** Imitates process 1 of a container, whose signals to itself have no effect. */
 const AS_PROCESS_1 = `--import=data:text/javascript,process.kill=()=>true;Object.defineProperty(process,'pid',{value:1})`;

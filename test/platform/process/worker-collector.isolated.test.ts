@@ -23,7 +23,7 @@ function fullCollectionsOf(limitMib: number, job: () => void): number[] {
   });
 }
 
-const allocate = (): Uint8Array[] => Array.from({ length: 12 }, () => new Uint8Array(MIB));
+const allocate = (): Uint8Array[] => Array.from({ length: 24 }, () => new Uint8Array(MIB));
 
 function leaveOldGarbage(): void {
   const buffers = allocate();

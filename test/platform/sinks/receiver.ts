@@ -152,7 +152,7 @@ export async function sendFromProcess(
   prologue = '',
 ): Promise<string[]> {
   const moduleOf = (file: string): string =>
-    JSON.stringify(new URL(`../../../src/platform/${file}.js`, import.meta.url));
+    JSON.stringify(new URL(`../../../src/platform/${file}.ts`, import.meta.url));
   const script = `
     import { NodeClock } from ${moduleOf('node-clock')};
     import { NodeSinks } from ${moduleOf('sinks/node-sinks')};

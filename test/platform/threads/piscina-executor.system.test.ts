@@ -15,7 +15,7 @@ const executors: PiscinaExecutor<TestJobs>[] = [];
 after(() => Promise.all(executors.map((executor) => executor.close())));
 
 function newExecutor(options: { readonly idleMs?: number } = {}): PiscinaExecutor<TestJobs> {
-  const workerUrl = new URL('./executor-worker.js', import.meta.url);
+  const workerUrl = new URL('./executor-worker.ts', import.meta.url);
   const executor = new PiscinaExecutor<TestJobs>({ workerUrl, backgroundThreads: 1, ...options });
   executors.push(executor);
   return executor;
@@ -114,7 +114,7 @@ for (const priority of ['urgent', 'background', 'scan', 'bulk'] as const) {
       const rejected = (): Promise<void> => assert.rejects(executor.run('echo', '', priority), { code: 'unavailable' });
       await Promise.all(Array.from({ length: 6 }, rejected));
       await rejected();
-      writeFileSync(file, `export * from ${JSON.stringify(new URL('./executor-worker.js', import.meta.url))};`);
+      writeFileSync(file, `export * from ${JSON.stringify(new URL('./executor-worker.ts', import.meta.url))};`);
       // A thread that began to load before the file existed may still fail.
       const echo = (): Promise<string> => executor.run('echo', 'again', priority);
       assert.equal(await echo().catch(echo).catch(echo), 'again');

@@ -5,7 +5,7 @@ import { projectRoot, readSourceTree } from '../../tidy/source-tree.ts';
 
 const OWN = 'src/plugins/models/';
 const ALLOWED =
-  /^(?:src\/plugins\/runtime\/(?:index|types)\.ts|src\/client\/index\.ts|src\/encoding\/(?:json\/.*|text\/path-spelling\.ts)|src\/base\/(?:parse|bigint)-json\.ts|protobufjs|node:(?:crypto|module|worker_threads))$/;
+  /^(?:src\/plugins\/runtime\/(?:index|types)\.ts|src\/client\/index\.ts|src\/encoding\/(?:json\/.*|text\/path-spelling\.ts)|src\/base\/(?:parse-json|bigint-json|package-file)\.ts|protobufjs|node:(?:crypto|module|worker_threads))$/;
 
 test('the plugin imports only the interface of plugins, the client, JSON code, protobufjs and three modules of Node.js', () => {
   // The other files are only targets, and scanning them takes seconds.

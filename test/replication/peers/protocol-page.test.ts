@@ -5,7 +5,7 @@ import { HIGHEST_VERSION } from '../../../src/base/versions.ts';
 import { PEER_MAJOR, peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
 
 function read(file: string): string {
-  return readFileSync(new URL(`../../../../${file}`, import.meta.url), 'utf8');
+  return readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8');
 }
 
 const page = read('src/replication/peers/PEER-PROTOCOL.md');

@@ -1,10 +1,11 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
+import { packageFile } from '../../../base/package-file.ts';
 import { ReportedError } from '../../exit-code.ts';
 import type { Terminal } from '../../terminal/output.ts';
 
 /** Built from sim/, and published with the command. */
-const SIMULATOR = new URL('../../../../sim/main.js', import.meta.url);
+const SIMULATOR = packageFile('dist/sim/main.js');
 
 interface Simulator {
   main(

@@ -3,6 +3,7 @@
 // jobs go to a new thread: a run changes nothing, so it is safe to repeat.
 
 import { Worker } from 'node:worker_threads';
+import { packageFile } from '../../../base/package-file.ts';
 import { Refusal } from '../refusal.ts';
 import type {
   Answer,
@@ -131,7 +132,7 @@ export class Lane {
 
   #newThread(): Thread {
     const workerData: ThreadData = { begun: new Int32Array(new SharedArrayBuffer(4)) };
-    const worker = new Worker(new URL('./thread.js', import.meta.url), { workerData });
+    const worker = new Worker(packageFile('dist/src/plugins/models/runtime/thread.js'), { workerData });
     const ready = new Promise<void>((resolve, reject) => worker.once('message', () => resolve()).once('error', reject));
     // Only `start` waits for it. Jobs get the same error from `#onCrash`.
     ready.catch(() => {});

@@ -8,13 +8,12 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.ts';
 import { startServer, type ServerProcess } from '../../../integration/server-process.ts';
 import { nodeUrl } from '../../../../src/cli/connect/call-http.ts';
+import { CAIRN } from '../../built-command.ts';
 import { runCli, type Ran } from '../../run-cli.ts';
 
-const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 const PASSWORD = 'correct horse battery';
 const ANNS_PASSWORD = 'staple of ann 7';
 

@@ -3,12 +3,10 @@ import { execFile, spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { CAIRN } from '../../built-command.ts';
 import { runCli } from '../../run-cli.ts';
-
-const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 
 /** A home with the context `prod`, the file `value.json` and a `cairn` for the PATH. */
 async function homeOf(t: TestContext): Promise<string> {

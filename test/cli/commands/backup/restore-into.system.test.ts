@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { revisionToMs } from '../../../../src/base/times.ts';
 import { peopledAccess } from '../../../database/access/memory-access.ts';
+import '../../../platform/backup/no-aws.ts';
 import { startServer } from '../../../server/api/binary/harness.ts';
 import { deletion, folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.ts';
 import { runCli } from '../../run-cli.ts';

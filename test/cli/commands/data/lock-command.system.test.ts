@@ -4,15 +4,13 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { listProcesses } from '../../../../src/platform/child-processes/process-list.ts';
 import { CairnClient } from '../../../../src/client/index.ts';
 import { startServer } from '../../../server/api/binary/harness.ts';
 import { temporaryDirectory, until } from '../../../integration/data-directory.ts';
+import { CAIRN } from '../../built-command.ts';
 import { CTRL_C, obstacle, onTerminal, type OnTerminal } from '../../on-terminal.ts';
 import { runCli, type Ran } from '../../run-cli.ts';
-
-const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 
 interface Bench {
   readonly endpoint: string;

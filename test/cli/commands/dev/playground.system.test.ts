@@ -131,7 +131,7 @@ test('a usual port that is taken gives way to a free one, and no port is given t
 
 test('a chosen port goes neither to another playground nor to an outgoing connection', async () => {
   // Each copy of the module has its own state, like a separate process.
-  const path = '../../../../src/cli/commands/dev/playground/addresses.js';
+  const path = '../../../../src/cli/commands/dev/playground/addresses.ts';
   const ports: number[] = [];
   for (let i = 0; i < 30; i++) {
     const copy = (await import(`${path}?${i}`)) as { choosePorts: typeof choosePorts };

@@ -9,15 +9,14 @@ import path from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { loadDuckDb } from '../../../../src/cli/commands/sql/duckdb.ts';
 import { sqlString } from '../../../../src/cli/commands/sql/sql-text.ts';
 import { run } from '../../../../src/cli/program.ts';
 import { startServer } from '../../../server/api/binary/harness.ts';
 import { temporaryDirectory } from '../../../integration/data-directory.ts';
+import { CAIRN } from '../../built-command.ts';
 import { runCli, type Ran } from '../../run-cli.ts';
 
-const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 const ENDLESS = 'SELECT * FROM range(1000000000000)';
 
 /** A node with these values, as JSON text by key. */

@@ -6,7 +6,6 @@ import net from 'node:net';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { CairnError } from '../../../../src/base/errors.ts';
 import {
@@ -18,9 +17,8 @@ import { FrameSplitter } from '../../../../src/encoding/codec/frame.ts';
 import { startServer } from '../../../server/api/binary/harness.ts';
 import { temporaryDirectory } from '../../../integration/data-directory.ts';
 import type { MemoryService } from '../../../database/service/memory-service.ts';
+import { CAIRN } from '../../built-command.ts';
 import { runCli, type Ran } from '../../run-cli.ts';
-
-const CAIRN = fileURLToPath(new URL('../../../../src/cli/cairn.js', import.meta.url));
 
 interface Node {
   readonly service: MemoryService;

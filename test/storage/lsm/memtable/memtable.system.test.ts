@@ -47,7 +47,7 @@ test('memtable: a worker reads a frozen memtable in place, and zeroes it for its
   const { memtable, oracle, keys } = filled(1000);
   memtable.freeze();
   const { buffer, usedBytes } = memtable;
-  const worker = new Worker(new URL('./attach-worker.js', import.meta.url), { workerData: { buffer, keys } });
+  const worker = new Worker(new URL('./attach-worker.ts', import.meta.url), { workerData: { buffer, keys } });
   // Both events can come in one turn of the event loop.
   const [message] = await Promise.all([once(worker, 'message'), once(worker, 'exit')]);
   const [contents] = message as [AttachedContents];

@@ -3,9 +3,10 @@ import { createWriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { finished } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
+import { packageFile } from '../../../../base/package-file.ts';
 import { STOP_WITH_PARENT } from '../../admin/serve-command.ts';
 
-const CAIRN = fileURLToPath(new URL('../../../cairn.js', import.meta.url));
+const CAIRN = fileURLToPath(packageFile('dist/src/cli/cairn.js'));
 const LAST_LINES = 10;
 /** Longer than a node's own limit for stopping (--shutdown-timeout). */
 const STOP_LIMIT_MS = 20_000;
