@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
 import { garbageCollector } from '../../../src/platform/process/garbage-collector.ts';
 import { workerCollector } from '../../../src/platform/process/pressure-collection.ts';
 
 const MIB = 1 << 20;
 const collect = garbageCollector();
+// A full collection that V8 begins by itself would free the buffers first.
+setFlagsFromString('--no-incremental-marking');
 
 /** Counts the full collections after each of three jobs. */
 function fullCollectionsOf(limitMib: number, job: () => void): number[] {
@@ -23,7 +26,7 @@ function fullCollectionsOf(limitMib: number, job: () => void): number[] {
   });
 }
 
-const allocate = (): Uint8Array[] => Array.from({ length: 24 }, () => new Uint8Array(MIB));
+const allocate = (): Uint8Array[] => Array.from({ length: 12 }, () => new Uint8Array(MIB));
 
 function leaveOldGarbage(): void {
   const buffers = allocate();
