@@ -74,10 +74,10 @@ test('the version and the list of commands load no command', (t) => {
 });
 
 test('a command refuses a Node.js that is too old, before it loads the program', () => {
-  const preload = "Object.defineProperty(process.versions, 'node', { value: '22.20.0' })";
+  const preload = "Object.defineProperty(process.versions, 'node', { value: '24.16.0' })";
   const flags = ['--import', `data:text/javascript,${encodeURIComponent(preload)}`];
   const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, CAIRN, '--version'], { encoding: 'utf8' });
-  assert.deepEqual([status, stdout, stderr], [1, '', 'error: Cairn needs Node.js 26 or newer; this is v22.20.0\n']);
+  assert.deepEqual([status, stdout, stderr], [1, '', 'error: Cairn needs Node.js 26 or newer; this is v24.16.0\n']);
 });
 
 test('a command calls process.exit only if something keeps the process alive', () => {
