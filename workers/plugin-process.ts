@@ -2,7 +2,7 @@
 // `<pid of the node> <name of the plugin>`, and sends everything else in its first message.
 
 import { writeFileSync } from 'node:fs';
-import modules from 'node:module';
+import { registerHooks } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import type { LogMessage, StartMessage } from '../src/base/plugin-messages.ts';
 import { NodeClock } from '../src/platform/node-clock.ts';
@@ -18,7 +18,6 @@ import { resolve } from './plugin-imports.ts';
 import type { WatchdogJob } from './plugin-watchdog.ts';
 import { ThreadLocks } from './thread-locks.ts';
 
-const IMPORT_HOOK = new URL('./plugin-imports.js', import.meta.url);
 const LOCK_THREAD = new URL('./plugin-locks.js', import.meta.url);
 const WATCHDOG = new URL('./plugin-watchdog.js', import.meta.url);
 /** Beside twice its heap, a process may have this much for code, threads, Buffers and WebAssembly. */
@@ -50,13 +49,6 @@ function preferForOomKiller(): void {
   } catch {
     // Some containers don't allow it. The watchdog still limits the memory.
   }
-}
-
-function registerImportHook(): void {
-  // Node.js has `registerHooks` from 22.15 on. `register` needs a thread.
-  const { registerHooks } = modules as { registerHooks?: (hooks: { resolve: typeof resolve }) => void };
-  if (registerHooks === undefined) modules.register(IMPORT_HOOK);
-  else registerHooks({ resolve });
 }
 
 function exit(code: number): void {
@@ -107,7 +99,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1']) process.on(sign
 leaveRemovedWorkingDirectory();
 startWatchdog(Number(process.argv[2]));
 preferForOomKiller();
-registerImportHook();
+registerHooks({ resolve });
 
 let runtime: PluginRuntime | null = null;
 let onChannelClosed = exitWithoutNode;

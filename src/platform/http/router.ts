@@ -56,7 +56,7 @@ function parametersOf({ pattern, prefix, expression }: Candidate, path: string):
 function expressionOf(pattern: string): RegExp {
   const segments = pattern.split('/').map((segment) => {
     if (segment === '*') return '.*';
-    return segment.startsWith(':') ? '([^/]+)' : segment.replace(/\W/g, '\\$&');
+    return segment.startsWith(':') ? '([^/]+)' : RegExp.escape(segment);
   });
   return new RegExp(`^${segments.join('/')}$`);
 }

@@ -9,9 +9,8 @@ export const LOG_THREADS: ThreadStarter = new ThreadStarter('log-thread');
 
 /**
  * The log's writer on a thread of its own. The thread sleeps in `Atomics.wait`. It reports progress
- * by a message, and sends no second one until the main thread has looked. Measured on Node 20 with
- * a synced write in between: a message takes 185 to 193 us, `Atomics.waitAsync` 197 to 231 us.
- * Spinning for 100 us before sleeping was no better on 2 cores.
+ * by a message, and sends no second one until the main thread has looked. With a synced write in between,
+ * neither `Atomics.waitAsync` nor spinning before the sleep was faster than a message.
  */
 export class LogThreadWriter implements LogWriter {
   onProgress: () => void = () => undefined;
