@@ -5,8 +5,6 @@
 // dropped. So a name with more than 1 / `keptNames` of any measure always stays, however late it appears. Its counts
 // lack at most that share of the total.
 
-import { nameKey } from './chosen-names.ts';
-
 export interface HeavyHitter {
   readonly name: string;
   /** One sum for each measure. */
@@ -42,15 +40,14 @@ export class HeavyHitters {
   }
 
   has(name: string): boolean {
-    return this.#entries.has(nameKey(name));
+    return this.#entries.has(name);
   }
 
   /** All calls must pass the same number of measures. */
   add(name: string, amounts: readonly number[]): void {
-    const key = nameKey(name);
-    const entry = this.#entries.get(key);
+    const entry = this.#entries.get(name);
     if (entry === undefined) {
-      this.#entries.set(key, { name, counts: [...amounts], ranks: [...amounts] });
+      this.#entries.set(name, { name, counts: [...amounts], ranks: [...amounts] });
       this.nameLength += name.length;
       if (this.#entries.size > GROWTH * this.#keptNames) this.#prune(amounts.length);
       return;
@@ -68,9 +65,9 @@ export class HeavyHitters {
       const floor = sorted[sorted.length - 1 - this.#keptNames]!;
       for (const { ranks } of entries) ranks[measure] = Math.max(0, ranks[measure]! - floor);
     }
-    for (const [key, { name, ranks }] of this.#entries) {
+    for (const [name, { ranks }] of this.#entries) {
       if (ranks.some((rank) => rank > 0)) continue;
-      this.#entries.delete(key);
+      this.#entries.delete(name);
       this.nameLength -= name.length;
     }
     this.isExact = false;

@@ -2,7 +2,6 @@
 // and puts the results back in order. An atomic batch is one transaction instead.
 
 import { covers } from '../base/key-ranges.ts';
-import { nameKey } from '../base/chosen-names.ts';
 import { xxHash32 } from '../base/hash.ts';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.ts';
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.ts';
@@ -233,7 +232,7 @@ function refuseDuplicate(keys: readonly Uint8Array[]): void {
   if (new Set(keys.map((key) => xxHash32(key, 0, key.length) | 0)).size === keys.length) return;
   const seen = new Set<string>();
   for (const [i, key] of keys.entries()) {
-    seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
+    seen.add(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'));
     if (seen.size > i) continue;
     throw invalid(
       'invalid_request',

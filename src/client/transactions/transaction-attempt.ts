@@ -1,5 +1,4 @@
 import { copyBytes } from '../../base/bytes.ts';
-import { nameKey } from '../../base/chosen-names.ts';
 import type { WantedKeys } from '../../base/key-latches.ts';
 import { contains, disjoint, type KeyRange } from '../../base/key-ranges.ts';
 import { rangeText } from '../../base/key-text.ts';
@@ -549,7 +548,7 @@ function nameOfRange({ startKey, endKey }: KeyRange): string {
 }
 
 function nameOf(key: Uint8Array): string {
-  return nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'));
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
 function refuseFields(options: FieldsOptions | undefined): void {

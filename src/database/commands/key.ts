@@ -1,5 +1,4 @@
 import { copyBytes, equalRanges } from '../../base/bytes.ts';
-import { nameKey } from '../../base/chosen-names.ts';
 import { decodeText } from '../../base/decode-text.ts';
 import { xxHash32 } from '../../base/hash.ts';
 import { partitionOf } from '../../base/placement.ts';
@@ -45,7 +44,7 @@ export function copyKey({ bytes, hash, partition }: Key): Key {
 
 /** A key as text, for maps. */
 export function keyName(bytes: Uint8Array): string {
-  return nameKey(decodeText(bytes, 'latin1'));
+  return decodeText(bytes, 'latin1');
 }
 
 /** Lets a `SmallMap` use the bytes of keys as its keys. */

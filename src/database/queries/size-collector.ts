@@ -10,7 +10,7 @@ import { namedBytes } from '../../encoding/codec/items/named-bytes.ts';
 import type { ItemView } from '../../encoding/codec/versions.ts';
 import type { SizesRequest } from '../../encoding/json/query/request.ts';
 
-/** A partial result consists of JSON lines. Names are bytes as latin1. */
+/** A partial result consists of JSON lines. A name is `=` and then its bytes as latin1. Nodes exchange these lines. */
 type Line =
   | readonly ['totals', total: KeySizes, ungrouped: KeySizes, isExact: boolean]
   | readonly ['group', name: string, keys: number, bytes: number]
@@ -91,7 +91,7 @@ export class SizeCollector {
     return Buffer.from(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
   }
 
-  /** Merges one line. Each name has a sign in front, because `JSON.parse` is slow for chosen digits (chosen-names.ts). */
+  /** Merges one line. */
   merge(partial: Uint8Array, at: number): number {
     const end = partial.indexOf(LINE_END, at);
     const line = JSON.parse(decodeText(partial.subarray(at, end), 'utf8')) as Line;

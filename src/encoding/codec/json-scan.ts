@@ -1,5 +1,4 @@
 import { NO_BYTES } from '../../base/bytes.ts';
-import { parseJsonString } from '../../base/chosen-names.ts';
 import { decodeText } from '../../base/decode-text.ts';
 import { NumberParts } from './number-parts.ts';
 import { CairnError } from '../../base/errors.ts';
@@ -165,7 +164,7 @@ export class JsonScanner {
 
   /** The text of a string that has been scanned, given its span with the quotes. */
   stringAt(start: number, end: number): string {
-    return parseJsonString(this.#text(start, end));
+    return JSON.parse(this.#text(start, end)) as string;
   }
 
   #text(start: number, end: number): string {

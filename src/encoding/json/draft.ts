@@ -1,4 +1,3 @@
-import { nameKey } from '../../base/chosen-names.ts';
 import type { JsonText } from './json-text.ts';
 import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.ts';
 import { arrayIndex } from './pointer.ts';
@@ -62,7 +61,7 @@ export class Container {
   /** The number of an array's elements. In an object it is the next `index`. */
   length = 0;
   #finder: MemberFinder | null = null;
-  /** The new members, by `nameKey`. */
+  /** The new members, by name. */
   #added: Map<string, Item> | null = null;
 
   constructor({ text, value }: TextValue) {
@@ -86,7 +85,7 @@ export class Container {
     spend(name === null ? 4 : 24);
     const item = new Item(draft, this.length++, ABSENT_MEMBER, name);
     this.pieces.push(item);
-    if (name !== null) (this.#added ??= new Map()).set(nameKey(name), item);
+    if (name !== null) (this.#added ??= new Map()).set(name, item);
     return item;
   }
 
@@ -109,7 +108,7 @@ export class Container {
     const position = this.#positionOf(index);
     this.pieces.splice(position, 1);
     if (this.isArray) this.#shift(position, -1);
-    if (name !== null) this.#added!.delete(nameKey(name));
+    if (name !== null) this.#added!.delete(name);
   }
 
   /** Removes all elements of an array. */
@@ -125,7 +124,7 @@ export class Container {
   }
 
   #reachMember(name: string): Item | null | typeof REPEATED {
-    const added = this.#added?.get(nameKey(name));
+    const added = this.#added?.get(name);
     if (added !== undefined || this.children.length === 0) return added ?? null;
     const child = (this.#finder ??= new MemberFinder(this.text, this.children)).find(name);
     if (child === REPEATED) return REPEATED;

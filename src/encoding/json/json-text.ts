@@ -1,4 +1,3 @@
-import { parseJsonString } from '../../base/chosen-names.ts';
 import { decodeText } from '../../base/decode-text.ts';
 import { CairnError } from '../../base/errors.ts';
 import { skipContainer } from './filter/skip.ts';
@@ -194,7 +193,7 @@ export class JsonText {
   string(value: number): string {
     const [start, end] = [this.start(value), this.end(value)];
     spend((this.hasEscapes(value) ? 16 : 1) + (end - start) / 16);
-    if (this.hasEscapes(value)) return parseJsonString(this.bytes.toString('utf8', start, end));
+    if (this.hasEscapes(value)) return JSON.parse(this.bytes.toString('utf8', start, end)) as string;
     return decodeText(this.bytes, 'utf8', start + 1, end - 1);
   }
 

@@ -1,5 +1,4 @@
 import { equalRanges } from '../../base/bytes.ts';
-import { nameKey } from '../../base/chosen-names.ts';
 import type { JsonText } from './json-text.ts';
 import { encodeShortAscii, SHORT_ASCII } from './short-ascii.ts';
 import { spend } from './work-budget.ts';
@@ -49,7 +48,7 @@ export class MemberFinder {
   /** A member's position among the object's children, `ABSENT_MEMBER` or `REPEATED`. */
   find(name: string): number {
     spend(1);
-    if (this.#map !== null) return this.#result(this.#map.get(nameKey(name)) ?? ABSENT_MEMBER);
+    if (this.#map !== null) return this.#result(this.#map.get(name) ?? ABSENT_MEMBER);
     const length = encodeShortAscii(name);
     if (length !== -1) return this.#result(this.#search(SHORT_ASCII, 0, length));
     spend(4);
@@ -133,7 +132,7 @@ export class MemberFinder {
     const repeated = new Set<number>();
     const map = new Map<string, number>();
     for (let position = 0; position < this.#names.length; position++) {
-      const name = nameKey(this.#text.string(this.#names[position]!));
+      const name = this.#text.string(this.#names[position]!);
       const same = map.get(name);
       if (same === undefined) map.set(name, position);
       else repeated.add(same);

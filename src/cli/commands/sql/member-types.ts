@@ -1,7 +1,6 @@
 // DuckDB guesses types generously: `4711-1-2` and `4711-01-2` become the same date, version 1.x drops
 // the offset of a timestamp, and a DOUBLE rounds long ids. So a doubtful member is first loaded in a
 // type that loses nothing. It gets the guessed type only if that keeps its different values apart.
-import { nameKey } from '../../../base/chosen-names.ts';
 import { shortened } from '../../../encoding/json/pointer.ts';
 import type { ColumnType, Connection } from './duckdb.ts';
 import type { TableFile } from './read-tables.ts';
@@ -44,7 +43,7 @@ function losslessSimpleType(guessed: string, member: Member, table: TableFile): 
 }
 
 function roundedInteger({ name }: Member, { lines: { largeIntegers } }: TableFile): string | undefined {
-  return name === null ? [...largeIntegers.values()][0] : largeIntegers.get(nameKey(name));
+  return name === null ? [...largeIntegers.values()][0] : largeIntegers.get(name);
 }
 
 async function choose(connection: Connection, guessed: string, member: Member, table: TableFile): Promise<Choice> {

@@ -1,6 +1,5 @@
 // Prepares the lines of an export for DuckDB. Most pass as they are. What DuckDB would refuse is
 // replaced, and what it would misread is noted, so that no answer is silently wrong.
-import { nameKey } from '../../../base/chosen-names.ts';
 import { sameNumber } from '../../../encoding/json/decimal.ts';
 import { JsonText } from '../../../encoding/json/json-text.ts';
 
@@ -25,7 +24,7 @@ export class TableLines {
   longestBytes = 0;
   /** A number with a fraction or an exponent that a double can't represent. DuckDB rounds it in every type. */
   roundedFraction: string | null = null;
-  /** For each `nameKey` of a member, one of its integers that a double can't represent. */
+  /** For each name of a member, one of its integers that a double can't represent. */
   readonly largeIntegers = new Map<string, string>();
 
   /** Takes whole lines, and returns what to write instead. */
@@ -72,6 +71,6 @@ export class TableLines {
   #noteNumber(number: string, member: string): void {
     if (sameNumber(number, String(Number(number)))) return;
     if (!/^-?\d+$/.test(number)) this.roundedFraction ??= number;
-    else if (this.largeIntegers.size < MAX_NOTED_NAMES) this.largeIntegers.set(nameKey(member), number);
+    else if (this.largeIntegers.size < MAX_NOTED_NAMES) this.largeIntegers.set(member, number);
   }
 }

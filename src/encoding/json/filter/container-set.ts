@@ -1,4 +1,3 @@
-import { nameKey } from '../../../base/chosen-names.ts';
 import { canonicalText, fingerprintOf } from '../equal.ts';
 import { JsonText } from '../json-text.ts';
 import { spend } from '../work-budget.ts';
@@ -12,7 +11,7 @@ export class ContainerSet {
     for (const operand of operands) {
       const text = new JsonText(Buffer.from(operand));
       this.#fingerprints.add(fingerprintOf(text, 0));
-      this.#texts.add(nameKey(canonicalText(text, 0)));
+      this.#texts.add(canonicalText(text, 0));
     }
   }
 
@@ -20,6 +19,6 @@ export class ContainerSet {
   has(bytes: Uint8Array, start: number, end: number): boolean {
     spend(4);
     const text = new JsonText(bytes.subarray(start, end));
-    return this.#fingerprints.has(fingerprintOf(text, 0)) && this.#texts.has(nameKey(canonicalText(text, 0)));
+    return this.#fingerprints.has(fingerprintOf(text, 0)) && this.#texts.has(canonicalText(text, 0));
   }
 }

@@ -1,5 +1,4 @@
 import { equalRanges } from '../../../base/bytes.ts';
-import { nameKey } from '../../../base/chosen-names.ts';
 import { errorOrThrow } from '../../../base/errors.ts';
 import type { Search } from '../schema/metered-dfa.ts';
 import { chargedPattern, Pattern } from '../schema/pattern.ts';
@@ -38,9 +37,9 @@ export function compileRegex(source: string, where: string): Regex {
   spend(16 + source.length);
   const literal = source.isWellFormed() ? LITERAL.exec(source) : null;
   if (literal !== null) return new Literal(literal[2]!.replace(/\\(.)/g, '$1'), literal[1] !== '', literal[3] !== '');
-  const regex = chargedPattern(source, () => cache.get(nameKey(source)) ?? compilePattern(source, where));
-  cache.delete(nameKey(source));
-  cache.set(nameKey(source), regex);
+  const regex = chargedPattern(source, () => cache.get(source) ?? compilePattern(source, where));
+  cache.delete(source);
+  cache.set(source, regex);
   if (cache.size > MAX_CACHED_PATTERNS) cache.delete(cache.keys().next().value!);
   return regex;
 }

@@ -1,6 +1,5 @@
 // One value of a valid JSON text, given by its span without white space around it.
 
-import { parseJsonString } from '../../../base/chosen-names.ts';
 import { NumberParts } from '../../codec/number-parts.ts';
 import { compareStrings, hasEscapes } from './strings.ts';
 import { compareOrdered, mayBeTime } from './time.ts';
@@ -44,7 +43,7 @@ export function textAt(bytes: Uint8Array, start: number, end: number): string {
 
 /** A string without its quotes and escapes. */
 export function stringAt(bytes: Uint8Array, start: number, end: number): string {
-  if (hasEscapes(bytes, start, end)) return parseJsonString(textAt(bytes, start, end));
+  if (hasEscapes(bytes, start, end)) return JSON.parse(textAt(bytes, start, end)) as string;
   return textAt(bytes, start + 1, end - 1);
 }
 

@@ -174,7 +174,6 @@ export class Accumulator {
 
   #distinctTexts(part: KeyPart): string[] {
     const key = this.#key;
-    // The line feed keeps V8 from hashing a text of digits to its number (base/chosen-names.ts).
     const texts = new Set<string>();
     for (let i = 0; i < part.count; i++) {
       key.length = 0;

@@ -1,5 +1,4 @@
 import { equalRanges } from '../../../base/bytes.ts';
-import { nameKey } from '../../../base/chosen-names.ts';
 import { textAt } from '../filter/values.ts';
 import type { Measure } from './partial.ts';
 
@@ -35,7 +34,7 @@ export class GroupTable {
       const group = this.groups[link - 1]!;
       if (group.key.length === length && equalRanges(group.key, 0, bytes, start, length)) return group;
     }
-    return this.#crowded.get(nameKey(textAt(bytes, start, start + length)));
+    return this.#crowded.get(textAt(bytes, start, start + length));
   }
 
   /** No other group may have its key. */
@@ -60,7 +59,7 @@ export class GroupTable {
       slots[slot] = position + 1;
       return;
     }
-    this.#crowded.set(nameKey(textAt(group.key, 0, group.key.length)), group);
+    this.#crowded.set(textAt(group.key, 0, group.key.length), group);
   }
 }
 

@@ -1,5 +1,4 @@
 // Reads the JSON of a request. Each value knows its JSON pointer, so that each error can point to it.
-import { nameKey } from '../../../base/chosen-names.ts';
 import { CairnError } from '../../../base/errors.ts';
 import { validateJson } from '../../codec/json-scan.ts';
 import { safeIntegerOf } from '../decimal.ts';
@@ -103,8 +102,8 @@ export class Member {
     return Array.from(this.text.children(this.value), (child) => {
       const name = this.text.string(child);
       const member = new Member(this.text, child + 1, this.where + pointerTo([name]));
-      if (seen.has(nameKey(name))) throw member.refusal('this member appears twice');
-      seen.add(nameKey(name));
+      if (seen.has(name)) throw member.refusal('this member appears twice');
+      seen.add(name);
       return [name, member];
     });
   }

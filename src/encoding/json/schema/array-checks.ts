@@ -1,4 +1,3 @@
-import { nameKey } from '../../../base/chosen-names.ts';
 import { canonicalText } from '../equal.ts';
 import type { Check, CheckRun } from './check-run.ts';
 import type { SchemaObject } from './schema-object.ts';
@@ -74,7 +73,7 @@ function checkUnique(run: CheckRun, value: number): boolean {
   const end = text.next(value);
   let fits = true;
   for (let item = value + 1, i = 0; item < end; item = text.next(item), i++) {
-    const canonical = nameKey(canonicalText(text, item));
+    const canonical = canonicalText(text, item);
     if (seen.has(canonical)) fits = run.failChild(String(i), 'a unique item', item);
     if (!fits && !run.isListing) break;
     seen.add(canonical);

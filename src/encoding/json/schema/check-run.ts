@@ -25,9 +25,9 @@ export interface Resource {
   readonly uri: string;
   /** Where it begins in its document. */
   readonly root: number;
-  /** The position of each anchor, by its `nameKey`. */
+  /** The position of each anchor, by its name. */
   readonly anchors: Map<string, number>;
-  /** The schema of each dynamic anchor, by its `nameKey`. */
+  /** The schema of each dynamic anchor, by its name. */
   readonly dynamicAnchors: Map<string, Subschema>;
 }
 

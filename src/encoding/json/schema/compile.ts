@@ -2,7 +2,6 @@
 // node hang. A schema is compiled into closures, not into code. Cycles of references are refused
 // here, and each check counts its steps (check-run.ts).
 
-import { nameKey } from '../../../base/chosen-names.ts';
 import { CairnError, type Violation } from '../../../base/errors.ts';
 import { findValue } from '../find.ts';
 import { JsonText } from '../json-text.ts';
@@ -56,7 +55,7 @@ interface Document {
   readonly text: JsonText;
   /** The schemas, by their positions in the text. */
   readonly subschemas: Map<number, Subschema>;
-  /** Maps JSON pointers from the document's root (`nameKey`) to the positions of the schemas. */
+  /** Maps JSON pointers from the document's root to the positions of the schemas. */
   readonly positions: Map<string, number>;
   readonly isUsers: boolean;
 }
@@ -90,7 +89,7 @@ class Compiler {
     const allowsNothing = text.source(value) === 'false';
     const subschema: Subschema = { resource, checks: [], lastChecks: [], inPlace: [], allowsNothing };
     subschemas.set(value, subschema);
-    document.positions.set(nameKey(pointerTo(steps)), value);
+    document.positions.set(pointerTo(steps), value);
     if (!text.isObject(value)) {
       if (allowsNothing) subschema.checks.push((run, position) => run.fail('no value', position));
       return subschema;
@@ -105,7 +104,7 @@ class Compiler {
     for (const keyword of ['$anchor', '$dynamicAnchor']) {
       const position = keywords.get(keyword);
       if (position === undefined) continue;
-      const name = nameKey(text.string(position));
+      const name = text.string(position);
       resource.anchors.set(name, value);
       if (keyword === '$dynamicAnchor') resource.dynamicAnchors.set(name, subschema);
     }
@@ -160,17 +159,16 @@ class Compiler {
       const position = [...steps, keyword];
       const [uri, fragment] = resolve(schema.string(keyword), resource.uri, position);
       const [document, target] = this.#resources.get(uri) ?? this.#builtIn(uri, position);
-      const anchor = nameKey(fragment);
       const value =
         fragment === '' || fragment.startsWith('/')
-          ? ((target.root === 0 ? document.positions.get(nameKey(fragment)) : undefined) ??
+          ? ((target.root === 0 ? document.positions.get(fragment) : undefined) ??
             findValue(document.text, parsePointer(fragment), target.root))
-          : (target.anchors.get(anchor) ?? null);
+          : (target.anchors.get(fragment) ?? null);
       if (value === null) throw invalid(position, `a reference to a schema, found none at #${shortened(fragment)}`);
       const referred = document.subschemas.get(value) ?? this.#unnamed(document, value, target);
       inPlace.push(referred);
-      if (keyword === '$dynamicRef' && target.dynamicAnchors.has(anchor)) {
-        return [(run, each) => run.fits(run.outermost(anchor) ?? referred, each)];
+      if (keyword === '$dynamicRef' && target.dynamicAnchors.has(fragment)) {
+        return [(run, each) => run.fits(run.outermost(fragment) ?? referred, each)];
       }
       return [(run, each) => run.fits(referred, each)];
     });

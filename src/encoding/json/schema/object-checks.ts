@@ -1,4 +1,3 @@
-import { nameKey } from '../../../base/chosen-names.ts';
 import { JsonText } from '../json-text.ts';
 import { MemberFinder } from '../member-finder.ts';
 import { sizeCheck } from './array-checks.ts';
@@ -40,15 +39,15 @@ class Names {
   readonly #finder: MemberFinder;
 
   constructor(names: readonly string[]) {
-    this.list = [...new Map(names.map((name) => [nameKey(name), name])).values()];
-    this.#positions = new Map(this.list.map((name, position) => [nameKey(name), position]));
+    this.list = [...new Set(names)];
+    this.#positions = new Map(this.list.map((name, position) => [name, position]));
     const text = new JsonText(Buffer.from(`{${this.list.map((name) => `${JSON.stringify(name)}:0`).join()}}`));
     this.#finder = new MemberFinder(text, text.children(0));
   }
 
   /** The name must be in the list. */
   positionOf(name: string): number {
-    return this.#positions.get(nameKey(name))!;
+    return this.#positions.get(name)!;
   }
 
   /** Negative if the name of the member is not in the list. */

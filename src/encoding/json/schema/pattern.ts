@@ -1,6 +1,5 @@
 import { createRequire } from 'node:module';
 import type { RE2JS } from 're2js';
-import { nameKey } from '../../../base/chosen-names.ts';
 import { invalidRequest, CairnError } from '../../../base/errors.ts';
 import { shortened } from '../pointer.ts';
 import { spend } from '../work-budget.ts';
@@ -40,7 +39,7 @@ export class Patterns {
 
   /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know, or too many. */
   get(source: string): Pattern {
-    const known = this.#known.get(nameKey(source));
+    const known = this.#known.get(source);
     if (known !== undefined) return known;
     const pattern = chargedPattern(source, () => new Pattern(source));
     this.#instructions += pattern.instructions;
@@ -50,7 +49,7 @@ export class Patterns {
         `together they compile to more than ${MAX_INSTRUCTIONS} instructions`;
       throw invalidRequest(`${problem}; simplify ${shortened(source)} or another pattern`);
     }
-    this.#known.set(nameKey(source), pattern);
+    this.#known.set(source, pattern);
     return pattern;
   }
 }

@@ -1,6 +1,5 @@
 // What each update operator does to the one value at its path. update.ts walks to that value.
 
-import { nameKey } from '../../../base/chosen-names.ts';
 import { CairnError, errorOrThrow } from '../../../base/errors.ts';
 import { MINUS, NINE, ZERO } from '../../codec/json-scan.ts';
 import { Container, TextValue, type Draft } from '../draft.ts';
@@ -132,7 +131,7 @@ function pushed(array: Container, values: readonly TextValue[], slice: number | 
 /** Equal values have the same identity. It is costly, so the callers compare fingerprints first. */
 function identityOf(text: JsonText, value: number): string {
   spend(4);
-  return nameKey(canonicalText(text, value));
+  return canonicalText(text, value);
 }
 
 /** The distinct values that are not in the array, in their order. */

@@ -1,6 +1,5 @@
 // Checks an update, and turns it into a list of modifiers whose paths do not overlap.
 
-import { nameKey } from '../../../base/chosen-names.ts';
 import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/errors.ts';
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.ts';
 import { safeIntegerOf } from '../decimal.ts';
@@ -164,7 +163,7 @@ function operatorOf(name: string): Operator {
 function addPath(paths: PathTree, { steps }: Path): boolean {
   spend(24 * (steps.length - 1));
   let tree = paths;
-  const names = steps.map((step) => nameKey(String(step)));
+  const names = steps.map(String);
   for (const name of names.slice(0, -1)) {
     const child = tree.get(name);
     if (child === null) return false;

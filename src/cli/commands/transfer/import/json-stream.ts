@@ -1,6 +1,5 @@
 // Splits and validates JSON for `cairn import`, and gives each error its position in the file.
 
-import { parseJsonString } from '../../../../base/chosen-names.ts';
 import { CairnError } from '../../../../base/errors.ts';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.ts';
 import {
@@ -23,7 +22,7 @@ export class JsonStream extends JsonSplitter<Buffer> {
   }
 
   protected parseName(piece: Piece): string {
-    return parseJsonString(checked(piece).toString());
+    return JSON.parse(checked(piece).toString()) as string;
   }
 
   protected error(line: number, reason: string): UsageError {

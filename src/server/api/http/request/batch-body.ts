@@ -2,7 +2,6 @@
 // the operations and the answer use its bytes in the body.
 
 import { copyBytes } from '../../../../base/bytes.ts';
-import { nameKey } from '../../../../base/chosen-names.ts';
 import { invalidRequest, type CairnError } from '../../../../base/errors.ts';
 import type { BatchOperation } from '../../../../database/commands/command.ts';
 import { hashKey, type Key } from '../../../../database/commands/key.ts';
@@ -104,7 +103,7 @@ export function requireEachOnce(valid: readonly { readonly key: Key }[], refused
   if (repeated !== undefined) throw foundTwice(keyText(valid[repeated]!.key));
   if (refused.length === 0) return;
   const names = new Set<string>();
-  for (const [i, { key }] of refused.entries()) if (names.add(nameKey(key)).size === i) throw foundTwice(key);
+  for (const [i, { key }] of refused.entries()) if (names.add(key).size === i) throw foundTwice(key);
 }
 
 function foundTwice(key: string): CairnError {

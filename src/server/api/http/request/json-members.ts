@@ -1,4 +1,3 @@
-import { parseJsonString } from '../../../../base/chosen-names.ts';
 import { decodeText } from '../../../../base/decode-text.ts';
 import { invalidRequest, CairnError } from '../../../../base/errors.ts';
 import { parseJsonText } from '../../../../base/parse-json.ts';
@@ -177,7 +176,7 @@ export class JsonMembers {
     const { start, end } = this.#spanOf(name);
     if (this.#body[start] !== QUOTE) return null;
     const text = decodeText(this.#body, 'utf8', start + 1, end - 1);
-    return text.includes('\\') ? parseJsonString(`"${text}"`) : text;
+    return text.includes('\\') ? (JSON.parse(`"${text}"`) as string) : text;
   }
 }
 

@@ -1,6 +1,5 @@
 // What the HTTP calls for many keys share: their bodies list keys, and each key has its own result.
 
-import { nameKey } from '../../../../base/chosen-names.ts';
 import { CairnError, errorOrThrow, invalidRequest } from '../../../../base/errors.ts';
 import { MAX_BATCH_KEYS, tooManyKeys } from '../../../../database/commands/write-limits.ts';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.ts';
@@ -46,9 +45,8 @@ export function readKeyList(context: HttpContext, body: Uint8Array): RequestedKe
       }
       if (++count > MAX_BATCH_KEYS) throw tooManyKeys('more');
       const key = scanner.stringAt(scanner.valueStart, scanner.valueEnd);
-      const id = nameKey(key);
-      if (seen.has(id)) continue;
-      seen.add(id);
+      if (seen.has(key)) continue;
+      seen.add(key);
       requested.push({ key, error: errorThrownBy(() => checkedKeyLength(key, 'the key')) });
     }
   }
