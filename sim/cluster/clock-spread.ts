@@ -1,4 +1,3 @@
-import { cached } from '../../src/base/cached.ts';
 import { MIN_STEP_MS } from '../../src/base/clock-steps.ts';
 import type { Scheduler } from '../ports/scheduler.ts';
 import type { Host } from './host.ts';
@@ -22,7 +21,7 @@ export class ClockSpread {
 
   /** The clusters of a world share one spread, because a promoted standby continues the revisions of its source. */
   static join(scheduler: Scheduler, cluster: { readonly hosts: readonly Host[] }): ClockSpread {
-    const spread = cached(ClockSpread.#spreads, scheduler, () => new ClockSpread(scheduler));
+    const spread = ClockSpread.#spreads.getOrInsertComputed(scheduler, () => new ClockSpread(scheduler));
     spread.#clusters.push(cluster);
     return spread;
   }

@@ -26,9 +26,7 @@ export class CheckedValues {
   add(check: LongCheck, violations: readonly Violation[]): void {
     if (this.find(check.rule, check.value) !== undefined) return;
     const hash = xxHash32(check.value, 0, check.value.length);
-    const same = this.#known.get(hash);
-    if (same === undefined) this.#known.set(hash, [{ ...check, violations }]);
-    else same.push({ ...check, violations });
+    this.#known.getOrInsert(hash, []).push({ ...check, violations });
   }
 }
 

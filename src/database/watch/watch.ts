@@ -1,5 +1,4 @@
 import { needsConversion, type ClockSteps } from '../../base/clock-steps.ts';
-import { cached } from '../../base/cached.ts';
 import { CairnError, errorOrThrow } from '../../base/errors.ts';
 import { bugPlanted } from '../../base/mutations.ts';
 import type { Revision } from '../../base/times.ts';
@@ -453,8 +452,8 @@ export class Watch implements Waiting {
     while (end < last && changes[end]!.previous !== undefined) end++;
     if (end === this.#next) return null;
     if (end - this.#next === changes.length) return changes;
-    const parts = cached(partsOfLists, changes, () => new Map());
-    return cached(parts, this.#next, () => changes.slice(this.#next, end));
+    const parts = partsOfLists.getOrInsertComputed(changes, () => new Map());
+    return parts.getOrInsertComputed(this.#next, () => changes.slice(this.#next, end));
   }
 
   #deliverPacked(packed: PackedChanges, revision: Revision): WatchEvent {
@@ -494,8 +493,8 @@ export class Watch implements Waiting {
 
 function withClockSteps(changes: readonly Change[], clockSteps: ClockSteps): readonly Change[] {
   if (clockSteps.length === 0) return changes;
-  const copies = cached(convertedParts, changes, () => new Map());
-  return cached(copies, clockSteps, () =>
+  const copies = convertedParts.getOrInsertComputed(changes, () => new Map());
+  return copies.getOrInsertComputed(clockSteps, () =>
     changes.some(({ revision }) => needsConversion(clockSteps, revision))
       ? changes.map((change) => ({ ...change, clockSteps }))
       : changes,

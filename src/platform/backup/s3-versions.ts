@@ -58,8 +58,7 @@ export class S3Versions implements Prunable {
   #readPage(xml: string, files: Map<string, VersionedFile>): Record<string, string> | null {
     for (const [entry, kind] of xml.matchAll(/<(Version|DeleteMarker)>[\s\S]*?<\/\1>/g)) {
       const name = (elementText(entry, 'Key') ?? '').slice(this.#folder.length);
-      const file = files.get(name) ?? { bytes: 0, isDeleted: false, versionIds: [] };
-      files.set(name, file);
+      const file = files.getOrInsert(name, { bytes: 0, isDeleted: false, versionIds: [] });
       file.bytes += Number(elementText(entry, 'Size') ?? 0);
       const isLatest = elementText(entry, 'IsLatest') === 'true';
       if (isLatest) file.isDeleted = kind === 'DeleteMarker';

@@ -141,9 +141,7 @@ export class NodeSinks implements Sinks {
   }
 
   #callsIn(top: string): FolderCalls {
-    let calls = this.#calls.get(top);
-    if (calls === undefined) this.#calls.set(top, (calls = new FolderCalls(top, this.#options.clock, 1)));
-    return calls;
+    return this.#calls.getOrInsertComputed(top, () => new FolderCalls(top, this.#options.clock, 1));
   }
 }
 

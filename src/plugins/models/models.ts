@@ -33,8 +33,7 @@ export class Models {
 
   /** Reads the metadata of a version, by default the current version. It does not read the file. */
   describe({ cairn }: Caller, name: string, version?: string): Promise<StoredVersion> {
-    let reader = this.#readers.get(cairn);
-    if (reader === undefined) this.#readers.set(cairn, (reader = new VersionReader(cairn)));
+    const reader = this.#readers.getOrInsertComputed(cairn, () => new VersionReader(cairn));
     return reader.read(checkedModelName(name), version === undefined ? undefined : checkedVersion(version));
   }
 
@@ -109,15 +108,11 @@ export class VersionReader {
   /** Without `version` it reads the current one. */
   read(name: string, version: number | undefined): Promise<StoredVersion> {
     const key = version === undefined ? currentKey(name) : versionKey(name, version);
-    let read = this.#unsent.get(key);
-    if (read === undefined) {
-      read = new Promise((resolve) => setImmediate(resolve)).then(() => {
-        this.#unsent.delete(key);
-        return this.#readNow(key, name, version);
-      });
-      this.#unsent.set(key, read);
-    }
-    return read;
+    return this.#unsent.getOrInsertComputed(key, async () => {
+      await new Promise((resolve) => setImmediate(resolve));
+      this.#unsent.delete(key);
+      return this.#readNow(key, name, version);
+    });
   }
 
   async #readNow(key: string, name: string, wanted: number | undefined): Promise<StoredVersion> {

@@ -459,9 +459,7 @@ export class PeerTransport implements IncomingHost {
   linked(peer: PeerIdentity): void {
     const { nodeId, incarnation } = peer;
     this.guard?.linked(peer);
-    const present = this.#incarnations.get(nodeId);
-    if (present === undefined) this.#incarnations.set(nodeId, { incarnation, links: 1 });
-    else present.links++;
+    this.#incarnations.getOrInsert(nodeId, { incarnation, links: 0 }).links++;
   }
 
   unlinked({ nodeId }: PeerIdentity): void {

@@ -8,7 +8,6 @@
 //
 // A stream may last for days, so each of its parts is sampled in the same way when it is sent.
 
-import { cached } from '../../base/cached.ts';
 import type { LoadCounts, LoadList } from '../../base/diagnosis-json.ts';
 import { CairnError } from '../../base/errors.ts';
 import type { HeavyHitter } from '../../base/heavy-hitters.ts';
@@ -111,7 +110,9 @@ export class LoadProfiler {
   sample(series: RequestSeries, bytes: number, nowMs: number, outcome: number = ENDED, keyCount = 1): number {
     // The sizes in a stratum differ by less than a factor of 4.
     const index = 3 * (Math.clz32(bytes) >> 1) + outcome;
-    const stratum = (cached(this.#strata, series, Array<Stratum>)[index] ??= { cost: 0, updatedMs: nowMs });
+    let strata = this.#strata.get(series);
+    if (strata === undefined) this.#strata.set(series, (strata = []));
+    const stratum = (strata[index] ??= { cost: 0, updatedMs: nowMs });
     if (nowMs > stratum.updatedMs) {
       stratum.cost *= Math.exp((stratum.updatedMs - nowMs) / RATE_WINDOW_MS);
       stratum.updatedMs = nowMs;

@@ -95,8 +95,7 @@ export class SalvagedTransactions {
   #note(groupId: number, row: Row): Trace {
     const { primary, term, number } = attemptOfRecord(row.key, 0, row.key.length);
     const id = `${primary}.${term}.${number}`;
-    const trace = this.#traces.get(id) ?? newTrace(id, groupOfPartition(primary));
-    this.#traces.set(id, trace);
+    const trace = this.#traces.getOrInsertComputed(id, () => newTrace(id, groupOfPartition(primary)));
     if (isTombstone(row.record, 0)) return trace;
     if (kindOfRecord(row.key, 0) === 'intent') trace.intents.set(groupId, row);
     else [trace.commitRecord, trace.revision] = [row, row.revision];

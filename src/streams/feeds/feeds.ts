@@ -217,8 +217,14 @@ export class Feeds {
   }
 
   #countersOf({ id, name }: Feed): FeedCounters {
-    const counters = this.#counters.get(id) ?? { name, batches: 0, changes: 0, bytes: 0, failures: 0, skipped: 0 };
-    this.#counters.set(id, counters);
+    const counters = this.#counters.getOrInsert(id, {
+      name,
+      batches: 0,
+      changes: 0,
+      bytes: 0,
+      failures: 0,
+      skipped: 0,
+    });
     return counters;
   }
 

@@ -218,9 +218,7 @@ export class OperationSender {
         this.firstLeft = Math.min(this.firstLeft, line.number);
       }
       const message = messageOf(error) + ('maxValueBytes' in error.extra ? LARGE_VALUE_REMEDY : '');
-      const failed = failures.get(message);
-      if (failed === undefined) failures.set(message, [line]);
-      else failed.push(line);
+      failures.getOrInsert(message, []).push(line);
     }
     for (const [message, failed] of failures) this.#say(`${name(failed)}: ${message}`);
     return left;

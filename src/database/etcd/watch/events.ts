@@ -5,7 +5,6 @@
 // therefore share each encoded part, which has one share of the memory budget until the last client has read the part.
 
 import { compareRanges } from '../../../base/bytes.ts';
-import { cached } from '../../../base/cached.ts';
 import { CairnError, errorOrThrow } from '../../../base/errors.ts';
 import { bugPlanted } from '../../../base/mutations.ts';
 import type { Revision } from '../../../base/times.ts';
@@ -53,9 +52,9 @@ export class EventSender {
 
   /** Stops early if the watch closes. Rejects with `history_gone` if the watcher cannot get a revision. */
   async send(watcher: Watcher, unordered: readonly Change[]): Promise<void> {
-    const kinds = cached(selections, unordered, () => new Map());
+    const kinds = selections.getOrInsertComputed(unordered, () => new Map());
     const select = (): Selection => ({ changes: wantedBy(watcher, unordered), parts: new Map() });
-    const selection = cached(kinds, watcher.kind, select);
+    const selection = kinds.getOrInsertComputed(watcher.kind, select);
     const { changes } = selection;
     let next = changes.findIndex(({ revision }) => revision > watcher.after);
     while (next >= 0 && next < changes.length && !watcher.watch.isClosed) {
@@ -66,7 +65,7 @@ export class EventSender {
 
   /** Resolves with the index of the next part. */
   async #sendPart(watcher: Watcher, { changes, parts }: Selection, start: number): Promise<number> {
-    const part = cached(parts, start, () => new Part(this.#watches, parts, start));
+    const part = parts.getOrInsertComputed(start, () => new Part(this.#watches, parts, start));
     const encoded = part.join(watcher);
     const end = await (part.encoding ??= part.encode(changes, watcher)).catch(errorOrThrow);
     if (end instanceof CairnError || watcher.watch.isClosed) {

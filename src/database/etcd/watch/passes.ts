@@ -6,7 +6,6 @@
 
 import { binarySearch } from '../../../base/binary-search.ts';
 import { compareRanges } from '../../../base/bytes.ts';
-import { cached } from '../../../base/cached.ts';
 import { CairnError, errorOrThrow } from '../../../base/errors.ts';
 import { disjoint, type KeyRange } from '../../../base/key-ranges.ts';
 import { bugPlanted } from '../../../base/mutations.ts';
@@ -234,11 +233,14 @@ function keysOf(batch: readonly Watcher[]): ReadKeys {
 
 /** Watchers that get the same array share its encoded events. */
 function changesIn({ startKey, endKey }: KeyRange, all: readonly Change[]): readonly Change[] {
-  const { sorted, slices } = cached(sortedLists, all, () => ({ sorted: all.toSorted(byKey), slices: new Map() }));
+  const { sorted, slices } = sortedLists.getOrInsertComputed(all, () => ({
+    sorted: all.toSorted(byKey),
+    slices: new Map(),
+  }));
   const [start, end] = [countBelow(startKey, sorted), countBelow(endKey!, sorted)];
   if (start === end) return [];
   if (slices.size > MAX_SHARED_SLICES) slices.clear();
-  return cached(slices, `${start} ${end}`, () => sorted.slice(start, end));
+  return slices.getOrInsertComputed(`${start} ${end}`, () => sorted.slice(start, end));
 }
 
 function countBelow(key: Uint8Array, sorted: readonly Change[]): number {

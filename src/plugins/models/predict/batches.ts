@@ -27,9 +27,7 @@ function groupsOfEqualShapes(rows: readonly Row[]): Iterable<Row[]> {
   const groups = new Map<string, Row[]>();
   for (const row of rows) {
     const shapes = row.map(({ shape }) => shape.join()).join(' ');
-    const group = groups.get(shapes);
-    if (group === undefined) groups.set(shapes, [row]);
-    else group.push(row);
+    groups.getOrInsert(shapes, []).push(row);
   }
   return groups.values();
 }

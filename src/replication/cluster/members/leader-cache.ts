@@ -132,12 +132,9 @@ export class LeaderCache {
 
   /** Only one request to a node is in progress at a time. */
   #ask(nodeId: string): Promise<void> {
-    let request = this.#asking.get(nodeId);
-    if (request === undefined) {
-      request = this.#fetchReport(nodeId).finally(() => this.#asking.delete(nodeId));
-      this.#asking.set(nodeId, request);
-    }
-    return request;
+    return this.#asking.getOrInsertComputed(nodeId, () =>
+      this.#fetchReport(nodeId).finally(() => this.#asking.delete(nodeId)),
+    );
   }
 
   async #fetchReport(nodeId: string): Promise<void> {

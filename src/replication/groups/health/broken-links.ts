@@ -106,8 +106,7 @@ export class BrokenLinks {
   }
 
   #judge(peer: string, reached: Reports, stepMs: number, nowMs: number): void {
-    const link = this.#links.get(peer) ?? { missedMs: 0, symptomMs: 0, brokenUntilMs: null };
-    this.#links.set(peer, link);
+    const link = this.#links.getOrInsert(peer, { missedMs: 0, symptomMs: 0, brokenUntilMs: null });
     link.missedMs = reached.has(peer) ? 0 : link.missedMs + stepMs;
     const hasSymptom = link.missedMs >= REPORT_AFTER_MS && isReachedByAny(peer, reached);
     // A short connection in between does not restart the count.
@@ -166,5 +165,5 @@ function addLink(ends: Ends, a: string, b: string): void {
 }
 
 function addEnd(ends: Ends, nodeId: string, other: string): void {
-  ends.set(nodeId, (ends.get(nodeId) ?? new Set<string>()).add(other));
+  ends.getOrInsert(nodeId, new Set()).add(other);
 }

@@ -1,5 +1,4 @@
 import { copyBytes } from '../../../base/bytes.ts';
-import { cached } from '../../../base/cached.ts';
 import { invalidRequest, CairnError } from '../../../base/errors.ts';
 import { MAX_PROGRESS_SECONDS } from '../../../base/times.ts';
 import { wire, type Request, type ResponseFields } from '../../../encoding/codec/client-protocol.ts';
@@ -189,10 +188,10 @@ export class WatchStream extends ServerPageStream<WatchOwner> {
   #partOf(changes: readonly Change[], first: number, end: number, revision: number): Part {
     const events = (): EventFields[] => changes.slice(first, end).map((change) => eventFields(change, this.#keysOnly));
     if (end - first < MIN_SHARED_EVENTS) return { events: events(), revision };
-    const parts = cached(encodedEvents, changes, () => new Map());
+    const parts = encodedEvents.getOrInsertComputed(changes, () => new Map());
     const encode = (): Uint8Array => wire.WatchPart.encode({ events: events() }).finish();
     // The encoder appends `$unknowns` to the message as they are.
-    return { revision, $unknowns: [cached(parts, `${first} ${this.#keysOnly}`, encode)] };
+    return { revision, $unknowns: [parts.getOrInsertComputed(`${first} ${this.#keysOnly}`, encode)] };
   }
 
   #sendProgress(revision: number): void {

@@ -1,4 +1,3 @@
-import { cached } from '../../../base/cached.ts';
 import { CairnError } from '../../../base/errors.ts';
 import { MAX_ETCD_REQUEST_BYTES } from '../../../database/commands/etcd/spec.ts';
 import { succeedsWithin } from '../../../ports/backoff.ts';
@@ -142,7 +141,7 @@ export class EtcdServer implements GatedPort {
   #connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver {
     const address = addressOfPeer(client.peer);
     const network = networkOf(address);
-    const use = cached(this.#uses, client, () => new ConnectionUse());
+    const use = this.#uses.getOrInsertComputed(client, () => new ConnectionUse());
     const connection = { host: this.#host, client, address, network, use };
     return (call) => {
       const path = call.header(':path');

@@ -97,12 +97,9 @@ export class TableDamage {
    * errors that are not damage, such as EACCES or `shutting_down`.
    */
   verify(fileNumber: number): Promise<VerifyResult> {
-    let running = this.#verifying.get(fileNumber);
-    if (running === undefined) {
-      running = this.#verifyPinned(fileNumber).finally(() => this.#verifying.delete(fileNumber));
-      this.#verifying.set(fileNumber, running);
-    }
-    return running;
+    return this.#verifying.getOrInsertComputed(fileNumber, () =>
+      this.#verifyPinned(fileNumber).finally(() => this.#verifying.delete(fileNumber)),
+    );
   }
 
   /** Records the block that a worker could not read, if any. */

@@ -78,8 +78,7 @@ export function fullBackupsOf(files: readonly BackupFile[]): FullBackup[] {
     const [, begun, kind, later = begun] =
       /^base\/(\d{16})\/(\d{6}|earlier|whole)(?:-(\d{16}))?\.(?:ndjson\.gz|json)$/.exec(file.name) ?? [];
     if (begun === undefined) continue;
-    let full = found.get(Number(begun));
-    if (full === undefined) found.set(Number(begun), (full = { whole: [], last: 0, parts: [], earlier: [] }));
+    const full = found.getOrInsert(Number(begun), { whole: [], last: 0, parts: [], earlier: [] });
     full.last = Math.max(full.last, Number(later));
     if (kind === 'whole') full.whole.push(Number(later));
     else if (kind === 'earlier') full.earlier.push(file.name);

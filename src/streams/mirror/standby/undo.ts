@@ -106,8 +106,7 @@ export class Undo {
     const failures: CairnError[] = [];
     const permits = new Semaphore(PARTITIONS_AT_ONCE);
     const undo = async (one: Applied): Promise<void> => {
-      const progress = partitions.get(one.partition) ?? { ...NOT_BEGUN };
-      partitions.set(one.partition, progress);
+      const progress = partitions.getOrInsert(one.partition, { ...NOT_BEGUN });
       await this.#undo(plan, one, progress).catch((error: unknown) => failures.push(errorOrThrow(error)));
     };
     await Promise.all(left.toReversed().map((one) => permits.run(() => undo(one))));
