@@ -80,12 +80,9 @@ export class AdmissionQueue implements QueueStats {
 
   /** Resolves when the request has a permit. Throws at once if the request cannot enter the queue. */
   wait(request: QueuedRequest): Promise<void> {
-    let done!: (refusal: CairnError | null) => void;
-    const admitted = new Promise<void>((resolve, reject) => {
-      done = (refusal) => (refusal === null ? resolve() : reject(refusal));
-    });
-    this.enqueue(request, done);
-    return admitted;
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.enqueue(request, (refusal) => (refusal === null ? resolve() : reject(refusal)));
+    return promise;
   }
 
   /**

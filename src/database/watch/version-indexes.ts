@@ -126,8 +126,8 @@ export class VersionIndexes {
     reader: IsAbandoned,
   ): Promise<VersionIndex> {
     if (this.#indexes.size >= MAX_INDEXES) this.#dropOldest();
-    let ended!: () => void;
-    const use: Use = { building: new Promise((resolve) => (ended = resolve)), readers: [reader], wasRead: true };
+    const { promise: building, resolve: ended } = Promise.withResolvers<void>();
+    const use: Use = { building, readers: [reader], wasRead: true };
     this.#indexes.set(index, use);
     if (!this.#isSweepDue) this.#sweepLater();
     try {

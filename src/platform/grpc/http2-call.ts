@@ -65,8 +65,7 @@ export class Http2Call implements GrpcCall {
   #unreadBytes = 0;
   /** Resolves when all queued output has been passed to the stream. Null if no output is queued. */
   #backlog: Promise<void> | null = null;
-  #writable: Promise<void> | null = null;
-  #onWritable: (() => void) | null = null;
+  #writable: PromiseWithResolvers<void> | null = null;
   /** The first sweep that needs one of these times sets it. So a quick call reads no clock, and no timeout is early. */
   #deadlineMs: number | null = null;
   #unreadSinceMs: number | null = null;
@@ -270,12 +269,12 @@ export class Http2Call implements GrpcCall {
 
   whenWritable(): Promise<void> | null {
     if (!this.isOpen || this.#hasRoom) return null;
-    return (this.#writable ??= new Promise((resolve) => (this.#onWritable = resolve)));
+    return (this.#writable ??= Promise.withResolvers()).promise;
   }
 
   #wakeWriter(): void {
-    this.#onWritable?.();
-    this.#writable = this.#onWritable = null;
+    this.#writable?.resolve();
+    this.#writable = null;
   }
 
   // --- The end ---

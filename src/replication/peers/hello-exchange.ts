@@ -86,8 +86,7 @@ function awaitHello(
   connection: Connection,
   clock: Clock,
 ): { readonly socket: PeerSocket; readonly received: Promise<HelloFields | string> } {
-  let resolve: (result: HelloFields | string) => void;
-  const received = new Promise<HelloFields | string>((settle) => (resolve = settle));
+  const { promise: received, resolve } = Promise.withResolvers<HelloFields | string>();
   const timer = clock.setTimer(HELLO_TIMEOUT_MS, () =>
     socket.destroy(`the peer sent no handshake within ${HELLO_TIMEOUT_MS} ms`),
   );

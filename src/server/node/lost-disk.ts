@@ -63,8 +63,7 @@ export async function listenForFormerPeers(options: NodeOptions, address: PeerAd
   if (peerPort === 0 || listenMs === 0) return;
   const versions = { highestVersion: LOWEST_VERSION, clusterVersion: LOWEST_VERSION };
   const self = { nodeId, clusterId: '', incarnation: 'none', mapEpoch: 0, address, wallClock: 0, ...versions };
-  let onCall: (caller: PeerHello) => void;
-  const called = new Promise<PeerHello>((resolve) => (onCall = resolve));
+  const { promise: called, resolve: onCall } = Promise.withResolvers<PeerHello>();
   const listener = await network.listen(host, peerPort, (stream) => void respondWithHello(stream, clock, self, onCall));
   const caller = await Promise.race([called, sleep(clock, listenMs)]);
   await listener.close();

@@ -12,17 +12,16 @@ import type { FeedReport, SkipRequest } from './requests.ts';
 import { isDenial } from './rights.ts';
 
 export class FeedRuns implements JobRun {
-  readonly done: Promise<void>;
+  readonly #ended = Promise.withResolvers<void>();
+  readonly done = this.#ended.promise;
   readonly #options: FeedRunOptions;
   /** The runs by feed id. The run of a paused feed is kept, because it has the latest position. */
   readonly #runs = new Map<string, FeedRun>();
   readonly #timer: Timer;
-  #end!: () => void;
   #isStopped = false;
 
   constructor(options: FeedRunOptions) {
     this.#options = options;
-    this.done = new Promise((resolve) => (this.#end = resolve));
     this.#timer = everyWhenIdle(options, options.tuning.checkpointMs, () => this.#store());
     this.reconcile();
   }
@@ -40,7 +39,7 @@ export class FeedRuns implements JobRun {
     this.#isStopped = true;
     this.#timer.cancel();
     for (const run of this.#runs.values()) run.stop();
-    this.#end();
+    this.#ended.resolve();
   }
 
   /** Starts and stops runs as the definitions say. */

@@ -161,9 +161,8 @@ export class Partitions {
       indexSet,
     };
     for (let next = 0; ;) {
-      let appended!: () => void;
-      const inLog = new Promise<null>((resolve) => (appended = () => resolve(null)));
-      const step = new ApplyStep(application, next, appended);
+      const { promise: inLog, resolve } = Promise.withResolvers<null>();
+      const step = new ApplyStep(application, next, () => resolve(null));
       const outcome = writer.execute(partition, step);
       mustSucceed(await Promise.race([inLog, outcome]));
       next = step.next;

@@ -88,8 +88,7 @@ export class HandlerCalls {
     const { clock, log, stop, timings } = this.#context;
     const beganMs = clock.monotonicMs();
     const timers: Timer[] = [];
-    let giveUp!: (reason: unknown) => void;
-    const givenUp = new Promise<never>((_, reject) => (giveUp = reject));
+    const { promise: givenUp, reject: giveUp } = Promise.withResolvers<never>();
     const onStop = (): void => void timers.push(clock.setTimer(timings.stopMs, () => giveUp(stop.reason)));
     const onLate = (): void => giveUp(new Error(`it did not return within ${timings.maxCallMs / 1000} s`));
     const onSlow = (): void => {
