@@ -1,6 +1,8 @@
 import type { Prng } from '../prng.ts';
 import {
   DiskError,
+  disposeDiskFile,
+  disposeSyncFile,
   type Disk,
   type DiskErrorCode,
   type DiskFile,
@@ -500,6 +502,7 @@ class SimSyncDisk implements SyncDisk {
 }
 
 class SimSyncFile implements SyncFile {
+  readonly [Symbol.dispose] = disposeSyncFile;
   readonly #core: Core;
   readonly #handle: Handle;
 
@@ -538,6 +541,7 @@ class SimSyncFile implements SyncFile {
 }
 
 class SimDiskFile implements DiskFile {
+  readonly [Symbol.asyncDispose] = disposeDiskFile;
   readonly #core: Core;
   readonly #handle: Handle;
 

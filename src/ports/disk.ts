@@ -36,7 +36,7 @@ export interface SyncDisk {
   freeBytes(path: string): number;
 }
 
-export interface SyncFile {
+export interface SyncFile extends Disposable {
   readonly path: string;
   /**
    * Reads at most `target.length` bytes at `offset`; returns the count, 0 only at the end of the
@@ -73,7 +73,7 @@ export interface Disk {
   freeBytes(path: string): Promise<number>;
 }
 
-export interface DiskFile {
+export interface DiskFile extends AsyncDisposable {
   readonly path: string;
   read(target: Uint8Array, offset: number): Promise<number>;
   write(source: Uint8Array, offset: number): Promise<number>;
@@ -83,6 +83,21 @@ export interface DiskFile {
   isInPlace(): Promise<boolean>;
   truncate(sizeBytes: number): Promise<void>;
   close(): Promise<void>;
+}
+
+/**
+ * Closes a file at the end of `using`, which is only for files that are read. A failure loses nothing then, and is
+ * ignored: `using` would wrap it and an earlier error in a `SuppressedError`, which no caller knows as a `DiskError`.
+ */
+export function disposeSyncFile(this: SyncFile): void {
+  try {
+    this.close();
+  } catch {}
+}
+
+/** Does the same as `disposeSyncFile` for `await using`. */
+export function disposeDiskFile(this: DiskFile): Promise<void> {
+  return this.close().catch(() => undefined);
 }
 
 /** The codes that callers tell apart. Any other system code is passed on unchanged. */

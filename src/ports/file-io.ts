@@ -93,45 +93,29 @@ export async function writeFully(file: DiskFile, source: Uint8Array, offset: num
 }
 
 export async function fileSize(disk: Disk, path: string): Promise<number> {
-  const file = await disk.open(path, 'read');
-  try {
-    return await file.size();
-  } finally {
-    await file.close();
-  }
+  await using file = await disk.open(path, 'read');
+  return await file.size();
 }
 
 export function fileSizeSync(disk: SyncDisk, path: string): number {
-  const file = disk.open(path, 'read');
-  try {
-    return file.size();
-  } finally {
-    file.close();
-  }
+  using file = disk.open(path, 'read');
+  return file.size();
 }
 
 /** The whole content of a file that nobody is writing. */
 export function readFileSync(disk: SyncDisk, path: string): Uint8Array {
-  const file = disk.open(path, 'read');
-  try {
-    const bytes = new Uint8Array(file.size());
-    readExactlySync(file, bytes, 0);
-    return bytes;
-  } finally {
-    file.close();
-  }
+  using file = disk.open(path, 'read');
+  const bytes = new Uint8Array(file.size());
+  readExactlySync(file, bytes, 0);
+  return bytes;
 }
 
 /** Does the same as `readFileSync` without blocking. */
 export async function readFile(disk: Disk, path: string): Promise<Uint8Array> {
-  const file = await disk.open(path, 'read');
-  try {
-    const bytes = new Uint8Array(await file.size());
-    await readExactly(file, bytes, 0);
-    return bytes;
-  } finally {
-    await file.close();
-  }
+  await using file = await disk.open(path, 'read');
+  const bytes = new Uint8Array(await file.size());
+  await readExactly(file, bytes, 0);
+  return bytes;
 }
 
 /**

@@ -29,6 +29,7 @@ export function asAsynchronous(disk: Disk): DiskUnderTest {
           isInPlace: () => Promise.resolve(true),
           truncate: (sizeBytes) => attempt(() => file.truncate(sizeBytes)),
           close: () => attempt(() => file.close()),
+          [Symbol.asyncDispose]: () => attempt(() => file[Symbol.dispose]()),
         };
       }),
     rename: (from, to) => attempt(() => blocking.rename(from, to)),

@@ -10,6 +10,7 @@ import {
   deadModules,
   strayTopLevel,
   unevenTests,
+  unportableUses,
 } from './rules.ts';
 import type { SourceTree } from './source-tree.ts';
 
@@ -232,4 +233,16 @@ test('a function or class that two files export is found, but an overload is not
       'src/a.ts and src/b.ts export open with different values; rename one',
     ]);
   }
+});
+
+test('`using` is found in what the client imports, and a new built-in in what browsers load', () => {
+  const source = 'using file = open();\nPromise.withResolvers();';
+  const tree = treeOf({
+    'src/client/index.ts': `import '../base/shared.ts';`,
+    'src/base/shared.ts': source,
+    'src/base/server-only.ts': source,
+    'src/console/page.ts': source,
+  });
+  const places = unportableUses(tree).map((violation) => violation.split(' ')[0]);
+  assert.deepEqual(places, ['src/base/shared.ts:1', 'src/console/page.ts:1', 'src/console/page.ts:2']);
 });

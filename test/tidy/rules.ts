@@ -222,6 +222,25 @@ function isBannedModule(specifier: string, allowed: readonly string[]): boolean 
   return BANNED_MODULES.includes(name) && !allowed.includes(name);
 }
 
+const CLIENT_ENTRIES = [/^src\/client\/(?:index|keyv|unstorage)\.ts$/, /^src\/plugins\/runtime\/index\.ts$/];
+const USING = /\busing\s+\w+\s*(?:=|of\b)/g;
+/** The `lib` of the console's tsconfig.json admits these, but the oldest browsers of scripts/console.mjs lack them. */
+const NEWER_THAN_BROWSERS = /\b(?:Promise\.withResolvers|(?:Object|Map)\.groupBy)\b/g;
+
+/** Users pass the client through bundlers and Jest, whose parsers may not know `using`. Browsers load the console. */
+export function unportableUses(tree: SourceTree): string[] {
+  const imports = importsOf(tree).filter(({ kind, isTypeOnly }) => kind === 'import' && !isTypeOnly);
+  const client = reach(tree, imports, CLIENT_ENTRIES);
+  return [...tree].flatMap(([file, source]) => {
+    const isForBrowsers = BROWSER_CODE.test(file);
+    if (!isForBrowsers && !client.has(file)) return [];
+    const { code } = scan(source);
+    return [...code.matchAll(USING), ...(isForBrowsers ? code.matchAll(NEWER_THAN_BROWSERS) : [])].map(
+      (match) => `${file}:${lineOf(code, match.index)} has "${match[0]}", which bundlers or browsers may lack`,
+    );
+  });
+}
+
 const VAGUE_NAMES = /(?:^|-)(?:utils?|helpers?|managers?|misc|common|stuff|wishes|caretaker|news)(?:-|\.|$)/;
 
 /** File and folder names that are not kebab-case or say nothing. */

@@ -11,6 +11,7 @@ import {
   deadModules,
   strayTopLevel,
   unevenTests,
+  unportableUses,
 } from './rules.ts';
 import { ruleNames, ruleNameViolations } from './rule-names.ts';
 import { projectRoot, readSourceTree } from './source-tree.ts';
@@ -37,6 +38,10 @@ test('every module is used', () => {
 
 test('clocks, timers, randomness and I/O are used through ports below platform/', () => {
   assert.deepEqual(bannedUses(tree), []);
+});
+
+test('the client and the console use nothing that bundlers or browsers may lack', () => {
+  assert.deepEqual(unportableUses(tree), []);
 });
 
 test('files and folders have names in kebab-case that say what they hold', () => {

@@ -8,10 +8,10 @@ export interface Progress {
   stop(): void;
 }
 
-const NO_PROGRESS: Progress = { update() {}, stop() {} };
+const NO_PROGRESS = { update() {}, stop() {}, [Symbol.dispose]() {} };
 
 /** Shows a bar on stderr if that is a terminal, or a count when `total` is 0 (not known). */
-export function startProgress(terminal: Terminal, label: string, total: number): Progress {
+export function startProgress(terminal: Terminal, label: string, total: number): Progress & Disposable {
   if (terminal.stderr.isTTY !== true) return NO_PROGRESS;
   // The library has some 20 modules, which a command in a script need not load.
   const { Presets, SingleBar } = createRequire(import.meta.url)('cli-progress') as typeof import('cli-progress');
@@ -25,12 +25,10 @@ export function startProgress(terminal: Terminal, label: string, total: number):
   const restore = (): void => bar.stop();
   const forgetSignals = beforeEndBySignal(restore);
   process.once('exit', restore);
-  return {
-    update: (done) => bar.update(done),
-    stop() {
-      restore();
-      forgetSignals();
-      process.off('exit', restore);
-    },
+  const stop = (): void => {
+    restore();
+    forgetSignals();
+    process.off('exit', restore);
   };
+  return { update: (done) => bar.update(done), stop, [Symbol.dispose]: stop };
 }

@@ -209,17 +209,13 @@ export async function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
 }
 
 async function readWhole(file: string, progress: () => void): Promise<Uint8Array> {
-  const handle = await fs.open(file, constants.O_RDONLY | constants.O_NOFOLLOW);
-  try {
-    const pieces: Uint8Array[] = [];
-    for (;;) {
-      const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(PIECE_BYTES));
-      if (bytesRead === 0) return Buffer.concat(pieces);
-      pieces.push(buffer.subarray(0, bytesRead));
-      progress();
-    }
-  } finally {
-    await handle.close();
+  await using handle = await fs.open(file, constants.O_RDONLY | constants.O_NOFOLLOW);
+  const pieces: Uint8Array[] = [];
+  for (;;) {
+    const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(PIECE_BYTES));
+    if (bytesRead === 0) return Buffer.concat(pieces);
+    pieces.push(buffer.subarray(0, bytesRead));
+    progress();
   }
 }
 

@@ -5,7 +5,16 @@
 import fs from 'node:fs';
 import { promisify } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
-import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../../ports/disk.ts';
+import {
+  DiskError,
+  disposeDiskFile,
+  disposeSyncFile,
+  type Disk,
+  type DiskFile,
+  type OpenMode,
+  type SyncDisk,
+  type SyncFile,
+} from '../../ports/disk.ts';
 import { diskSpace, diskSpaceSync } from './disk-space.ts';
 import { errorCodeOf } from './error-code.ts';
 import { countFailedOpen } from './failed-opens.ts';
@@ -188,6 +197,7 @@ function checkOpen(descriptor: number, operation: string, path: string): void {
 }
 
 class NodeSyncFile implements SyncFile {
+  readonly [Symbol.dispose] = disposeSyncFile;
   readonly path: string;
   readonly #syncsAfterWrite: boolean;
   #descriptor: number;
@@ -367,6 +377,7 @@ export async function isOpenAt(descriptor: number, path: string): Promise<boolea
 }
 
 class NodeDiskFile implements DiskFile {
+  readonly [Symbol.asyncDispose] = disposeDiskFile;
   readonly path: string;
   readonly #syncsAfterWrite: boolean;
   #descriptor: number;

@@ -157,12 +157,8 @@ export class CheckedTable {
   }
 
   #withFile<T>(use: (file: SyncFile) => T): T {
-    const file = this.#disk.open(this.path, 'read');
-    try {
-      return use(file);
-    } finally {
-      file.close();
-    }
+    using file = this.#disk.open(this.path, 'read');
+    return use(file);
   }
 
   #succeeds(read: () => unknown): boolean {

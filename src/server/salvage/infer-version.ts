@@ -58,18 +58,14 @@ function findTables(directory: DirectoryFiles, findings: Finding[]): TableFile[]
   const folder = `${directory.path}/${TABLES_DIRECTORY}`;
   const fileNumbers = disk.exists(folder) ? disk.list(folder).flatMap((name) => parseTableName(name) ?? []) : [];
   return fileNumbers.flatMap((fileNumber) => {
-    const file = disk.open(`${folder}/${tableName(fileNumber)}`, 'read');
-    try {
-      const table = describeTable(directory, fileNumber, file);
-      if (table !== null) return [table];
-      const text =
-        `${file.path} has no end, and is ignored. That is normal after a crash; ` +
-        'otherwise its keys are missing, or are saved in their earlier state';
-      findings.push(finding('torn-table', [], text, { file: file.path }));
-      return [];
-    } finally {
-      file.close();
-    }
+    using file = disk.open(`${folder}/${tableName(fileNumber)}`, 'read');
+    const table = describeTable(directory, fileNumber, file);
+    if (table !== null) return [table];
+    const text =
+      `${file.path} has no end, and is ignored. That is normal after a crash; ` +
+      'otherwise its keys are missing, or are saved in their earlier state';
+    findings.push(finding('torn-table', [], text, { file: file.path }));
+    return [];
   });
 }
 

@@ -207,25 +207,21 @@ export class EntryReader {
     const { number } = segment;
     const path = segmentPath(this.#directory, number);
     const cipher = segmentCipher(this.#keyring, number, segment.keyId);
-    const file = await this.#disk.open(path, 'read');
-    try {
-      let bytes = new Uint8Array(Math.min(this.#chunkBytes, segment.fileBytes));
-      let at = start;
-      while (at < segment.end && this.#isWanted) {
-        const length = await readFully(file, bytes.subarray(0, Math.min(bytes.length, segment.end - at)), at);
-        this.#readBytes += length;
-        let taken = 0;
-        while (this.#isWanted && isValidRecord(bytes, taken, length, number, RECORD_MAGIC, this.#seed, at + taken)) {
-          const offset = at + taken;
-          const items = recordItems(bytes, taken, cipher, path, offset);
-          this.#takeRecord(items, recordItemCount(bytes, taken), { segment: number, offset });
-          taken += alignUp(RECORD_HEADER_BYTES + recordBodyBytes(bytes, taken));
-        }
-        if (taken === 0) bytes = this.#largerBuffer(bytes, length, segment.end - at, `${path} at offset ${at}`);
-        at += taken;
+    await using file = await this.#disk.open(path, 'read');
+    let bytes = new Uint8Array(Math.min(this.#chunkBytes, segment.fileBytes));
+    let at = start;
+    while (at < segment.end && this.#isWanted) {
+      const length = await readFully(file, bytes.subarray(0, Math.min(bytes.length, segment.end - at)), at);
+      this.#readBytes += length;
+      let taken = 0;
+      while (this.#isWanted && isValidRecord(bytes, taken, length, number, RECORD_MAGIC, this.#seed, at + taken)) {
+        const offset = at + taken;
+        const items = recordItems(bytes, taken, cipher, path, offset);
+        this.#takeRecord(items, recordItemCount(bytes, taken), { segment: number, offset });
+        taken += alignUp(RECORD_HEADER_BYTES + recordBodyBytes(bytes, taken));
       }
-    } finally {
-      await file.close();
+      if (taken === 0) bytes = this.#largerBuffer(bytes, length, segment.end - at, `${path} at offset ${at}`);
+      at += taken;
     }
   }
 

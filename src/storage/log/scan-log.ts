@@ -175,14 +175,10 @@ export class LogScan {
   /** `unreadableEnd` is the end of the last unreadable sector, which is never a torn tail. */
   #read(number: number, maxBytes: number): { readonly bytes: Uint8Array; readonly unreadableEnd: number } {
     try {
-      const file = this.#options.disk.open(segmentPath(this.#options.directory, number), 'read');
-      try {
-        const bytes = new Uint8Array(Math.min(file.size(), maxBytes));
-        const { failure } = readSectorsSync(file, bytes);
-        return { bytes, unreadableEnd: failure === null ? 0 : failure.offset + SECTOR_BYTES };
-      } finally {
-        file.close();
-      }
+      using file = this.#options.disk.open(segmentPath(this.#options.directory, number), 'read');
+      const bytes = new Uint8Array(Math.min(file.size(), maxBytes));
+      const { failure } = readSectorsSync(file, bytes);
+      return { bytes, unreadableEnd: failure === null ? 0 : failure.offset + SECTOR_BYTES };
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'EIO') throw error;
       return { bytes: new Uint8Array(0), unreadableEnd: 0 };

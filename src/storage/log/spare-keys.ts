@@ -12,7 +12,7 @@ const SLICE_BYTES = 256 * 1024;
 
 /** Whether a spare or the reserve has nothing but zeros and bytes under this key. */
 export function hasOnlyKey(disk: SyncDisk, path: string, keyId: KeyId): boolean {
-  const file = disk.open(path, 'read');
+  using file = disk.open(path, 'read');
   try {
     const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
     const length = readFullySync(file, bytes, 0);
@@ -22,8 +22,6 @@ export function hasOnlyKey(disk: SyncDisk, path: string, keyId: KeyId): boolean 
   } catch (error) {
     if (error instanceof DiskError && error.code === 'EIO') return false;
     throw error;
-  } finally {
-    file.close();
   }
 }
 

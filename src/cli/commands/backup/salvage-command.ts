@@ -120,19 +120,15 @@ async function salvage(terminal: Terminal, address: string, options: SalvageOpti
   const owner = { clusterId: directories[0]!.identity.clusterId, id: randomHex(random, 16), keyId: key?.id ?? PLAIN };
   await claim(store, owner);
   const encrypting = key === null ? store : new EncryptedTarget(store, { owner, key, random, clock });
-  const progress = startProgress(terminal, 'salvage', 0);
-  try {
-    const report = await found.write({
-      target: retryingTarget(encrypting, clock, (text) => say(terminal, text)),
-      compressor: new GzipCompressor(),
-      clock,
-      keepsOutdated: options.keepOutdated === true,
-      onProgress: (count) => progress.update(count),
-    });
-    return { target: targetText(store), ...(key && { key: keyIdText(key.id) }), ...report };
-  } finally {
-    progress.stop();
-  }
+  using progress = startProgress(terminal, 'salvage', 0);
+  const report = await found.write({
+    target: retryingTarget(encrypting, clock, (text) => say(terminal, text)),
+    compressor: new GzipCompressor(),
+    clock,
+    keepsOutdated: options.keepOutdated === true,
+    onProgress: (count) => progress.update(count),
+  });
+  return { target: targetText(store), ...(key && { key: keyIdText(key.id) }), ...report };
 }
 
 /** Returns null for a plain backup. Encrypted data is written in plain only with `--key plain`. */

@@ -48,7 +48,7 @@ Examples:
 }
 
 async function whenReady(terminal: Terminal, created: IndexJson, options: Options): Promise<IndexJson> {
-  const progress = startProgress(terminal, 'partitions', created.partitions);
+  using progress = startProgress(terminal, 'partitions', created.partitions);
   let index = created;
   try {
     for (let pauseMs = FIRST_POLL_MS; index.state !== 'ready'; pauseMs = Math.min(2 * pauseMs, LONGEST_POLL_MS)) {
@@ -62,8 +62,6 @@ async function whenReady(terminal: Terminal, created: IndexJson, options: Option
     throw new NotServingError(
       `${error.message}. The index exists; run the same command again to wait until it is ready`,
     );
-  } finally {
-    progress.stop();
   }
 }
 

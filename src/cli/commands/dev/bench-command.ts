@@ -96,18 +96,14 @@ async function preload(
   value: Uint8Array,
 ): Promise<void> {
   say(terminal, `writing ${keys} keys first`);
-  const progress = startProgress(terminal, 'keys', keys);
+  using progress = startProgress(terminal, 'keys', keys);
   const batch = Math.max(1, Math.min(PRELOAD_KEYS, Math.floor(PRELOAD_BYTES / value.length)));
-  try {
-    for (let first = 0; first < keys; first += batch) {
-      const count = Math.min(batch, keys - first);
-      await target.putMany(
-        Array.from({ length: count }, (_, i) => keyOf(first + i)),
-        value,
-      );
-      progress.update(first + count);
-    }
-  } finally {
-    progress.stop();
+  for (let first = 0; first < keys; first += batch) {
+    const count = Math.min(batch, keys - first);
+    await target.putMany(
+      Array.from({ length: count }, (_, i) => keyOf(first + i)),
+      value,
+    );
+    progress.update(first + count);
   }
 }

@@ -34,7 +34,7 @@ export async function readTables(
   const first = tables[0]!.prefix;
   const past = await selectKeys(terminal, client, first, options);
   const at = past.at ?? (await currentReadTimestamp(client, first));
-  const progress = startProgress(terminal, 'reading keys', 0);
+  using progress = startProgress(terminal, 'reading keys', 0);
   let count = 0;
   let hasFailed = false;
   const read = async (table: Table, position: number): Promise<TableFile> => {
@@ -55,7 +55,5 @@ export async function readTables(
     hasFailed = true;
     await Promise.allSettled(readings);
     throw error;
-  } finally {
-    progress.stop();
   }
 }

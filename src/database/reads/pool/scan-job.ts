@@ -30,19 +30,15 @@ export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceSc
 
 export function reduceMorsel(disk: SyncDisk, scan: SharedScan, reducer: Reducer, readsAhead = true): ReduceScanOutput {
   const ahead = readsAhead ? (room ??= new Uint8Array(READ_AHEAD_BYTES)) : NO_BYTES;
-  const source = new SyncBlockSource(disk, scan.keys, ahead, reducer.isKeysOnly !== true);
-  try {
-    const open = attachSharedScan(source, scan);
-    const { spaces } = scan.range;
-    let left: Uint8Array | null = null;
-    for (const merged of reducer.needsOrder ? [spaces] : spaces.map((space) => [space])) {
-      const cursor = open(merged);
-      cursor.seekToFirst();
-      reducer.take(cursor);
-      if (cursor.valid && reducer.needsOrder) left = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
-    }
-    return { summaries: reducer.finish(), left };
-  } finally {
-    source.close();
+  using source = new SyncBlockSource(disk, scan.keys, ahead, reducer.isKeysOnly !== true);
+  const open = attachSharedScan(source, scan);
+  const { spaces } = scan.range;
+  let left: Uint8Array | null = null;
+  for (const merged of reducer.needsOrder ? [spaces] : spaces.map((space) => [space])) {
+    const cursor = open(merged);
+    cursor.seekToFirst();
+    reducer.take(cursor);
+    if (cursor.valid && reducer.needsOrder) left = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
   }
+  return { summaries: reducer.finish(), left };
 }

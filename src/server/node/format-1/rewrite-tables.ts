@@ -68,13 +68,11 @@ async function withTable<T>(
   use: (reader: TableReader) => T | Promise<T>,
 ): Promise<T> {
   const path = tables.pathOf(fileNumber);
-  const source = new SyncBlockSource(tables.disk, NO_DIRECTORY_KEYS);
+  using source = new SyncBlockSource(tables.disk, NO_DIRECTORY_KEYS);
   try {
     return await use(source.open(path, fileNumber));
   } catch (error) {
     throw error instanceof CorruptionError ? error.in(path) : error;
-  } finally {
-    source.close();
   }
 }
 

@@ -104,29 +104,25 @@ export function* mergeSliceSteps(
 ): Generator<void, Uint8Array | null> {
   const stopFlags = input.stopFlags.map((buffer) => new Int32Array(buffer));
   const isTold = (): boolean => detour('engine-slice-ended') || stopFlags.some((flag) => Atomics.load(flag, 0) > 0);
-  const source = new SyncBlockSource(disk, input.keys);
+  using source = new SyncBlockSource(disk, input.keys);
   const liveReplicas = new Set(input.liveReplicas);
   const olderRows = new OlderTables(input.olderRows);
-  try {
-    const cursor = openInputs(source, input, () => new RunSource(source, expandsValues));
-    if (input.resumeAfter === null) cursor.seekToFirst();
-    else cursor.seek(immediateSuccessor(input.resumeAfter), LATEST);
-    const { floor, targetBytes, lastRow } = input;
-    const outside = input.outside && new OutsideVersions(openInputs(source, input.outside), floor);
-    const options = {
-      floor,
-      liveReplicas,
-      olderRows,
-      outside,
-      targetBytes,
-      lastRow,
-      stepBytes: STEP_BYTES,
-      shouldStop: isTold,
-    };
-    return (yield* mergeInto(cursor, openTarget, options)).resumeAfter;
-  } finally {
-    source.close();
-  }
+  const cursor = openInputs(source, input, () => new RunSource(source, expandsValues));
+  if (input.resumeAfter === null) cursor.seekToFirst();
+  else cursor.seek(immediateSuccessor(input.resumeAfter), LATEST);
+  const { floor, targetBytes, lastRow } = input;
+  const outside = input.outside && new OutsideVersions(openInputs(source, input.outside), floor);
+  const options = {
+    floor,
+    liveReplicas,
+    olderRows,
+    outside,
+    targetBytes,
+    lastRow,
+    stepBytes: STEP_BYTES,
+    shouldStop: isTold,
+  };
+  return (yield* mergeInto(cursor, openTarget, options)).resumeAfter;
 }
 
 /** `sourceOfRun` is called for each table of level 0, and for each other level. */

@@ -21,30 +21,26 @@ export const GOLDEN_RATIO = 0.618_033_988_75;
 /** Estimates the share of a table's bytes that a purge would drop, from 0 to 1. */
 export function sampleGarbage(disk: SyncDisk, input: SampleGarbageInput): number {
   const { floor, liveReplicas } = input;
-  const source = new SyncBlockSource(disk, input.keys);
-  try {
-    const reader = source.attach(input.table);
-    const { index } = reader.meta;
-    const [sample, inside, outside] = [
-      new TableCursor(reader),
-      new TableCursor(reader),
-      openInputs(source, input.outside),
-    ];
-    let garbageCount = 0;
-    for (let i = 0; i < SAMPLES; i++) {
-      seekToOffset(sample, index, ((i + ((i * GOLDEN_RATIO) % 1)) / SAMPLES) * index.dataBytes);
-      const { key, keyStart, keyLength, revision } = sample;
-      const here = new OutsideVersions(inside, floor).revisionOf(key, keyStart, keyLength);
-      const elsewhere = new OutsideVersions(outside, floor).revisionOf(key, keyStart, keyLength);
-      const isSuperseded = Math.max(here, elsewhere) > revision;
-      const hidesNothing =
-        here === revision && elsewhere === NO_VERSION && isAbsentAt(sample.value, sample.valueStart, floor);
-      if (isSuperseded || hidesNothing || !liveReplicas.includes(readReplicaId(key, keyStart))) garbageCount++;
-    }
-    return garbageCount / SAMPLES;
-  } finally {
-    source.close();
+  using source = new SyncBlockSource(disk, input.keys);
+  const reader = source.attach(input.table);
+  const { index } = reader.meta;
+  const [sample, inside, outside] = [
+    new TableCursor(reader),
+    new TableCursor(reader),
+    openInputs(source, input.outside),
+  ];
+  let garbageCount = 0;
+  for (let i = 0; i < SAMPLES; i++) {
+    seekToOffset(sample, index, ((i + ((i * GOLDEN_RATIO) % 1)) / SAMPLES) * index.dataBytes);
+    const { key, keyStart, keyLength, revision } = sample;
+    const here = new OutsideVersions(inside, floor).revisionOf(key, keyStart, keyLength);
+    const elsewhere = new OutsideVersions(outside, floor).revisionOf(key, keyStart, keyLength);
+    const isSuperseded = Math.max(here, elsewhere) > revision;
+    const hidesNothing =
+      here === revision && elsewhere === NO_VERSION && isAbsentAt(sample.value, sample.valueStart, floor);
+    if (isSuperseded || hidesNothing || !liveReplicas.includes(readReplicaId(key, keyStart))) garbageCount++;
   }
+  return garbageCount / SAMPLES;
 }
 
 /** Moves the cursor to an entry near this offset of the file. */

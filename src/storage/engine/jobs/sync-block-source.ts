@@ -226,4 +226,8 @@ export class SyncBlockSource implements BlockSource {
     for (const file of this.#files.values()) file.close();
     this.#files.clear();
   }
+
+  [Symbol.dispose](): void {
+    for (const file of this.#files.values()) file[Symbol.dispose]();
+  }
 }

@@ -31,26 +31,22 @@ export function* verifyTableSteps(
   { table, keys, closing }: VerifyTableInput,
 ): Generator<void, VerifyTableOutput> {
   const closingFlag = new Int32Array(closing);
-  const source = new SyncBlockSource(disk, keys);
-  try {
-    const reader = source.attach(table);
-    let damage = findDamage(table.path, () => source.checkMeta(table));
-    if (damage?.cause === 'missing') return { damage, holes: [{ start: 0, end: reader.blockCount }] };
-    const blocksPerStep = Math.ceil((STEP_BYTES * reader.blockCount) / table.properties.rawBytes);
-    const holes: Hole[] = [];
-    for (let block = 0; block < reader.blockCount; block++) {
-      if (Atomics.load(closingFlag, 0) > 0) throw new EngineClosing();
-      if ((block + 1) % blocksPerStep === 0) yield;
-      const found = findDamage(table.path, () => source.getCached(reader, block));
-      if (found === null) continue;
-      damage ??= found;
-      const start = holes.at(-1)?.end === block ? holes.pop()!.start : block;
-      holes.push({ start, end: block + 1 });
-    }
-    return { damage, holes };
-  } finally {
-    source.close();
+  using source = new SyncBlockSource(disk, keys);
+  const reader = source.attach(table);
+  let damage = findDamage(table.path, () => source.checkMeta(table));
+  if (damage?.cause === 'missing') return { damage, holes: [{ start: 0, end: reader.blockCount }] };
+  const blocksPerStep = Math.ceil((STEP_BYTES * reader.blockCount) / table.properties.rawBytes);
+  const holes: Hole[] = [];
+  for (let block = 0; block < reader.blockCount; block++) {
+    if (Atomics.load(closingFlag, 0) > 0) throw new EngineClosing();
+    if ((block + 1) % blocksPerStep === 0) yield;
+    const found = findDamage(table.path, () => source.getCached(reader, block));
+    if (found === null) continue;
+    damage ??= found;
+    const start = holes.at(-1)?.end === block ? holes.pop()!.start : block;
+    holes.push({ start, end: block + 1 });
   }
+  return { damage, holes };
 }
 
 function findDamage(path: string, read: () => unknown): Damage | null {

@@ -70,21 +70,17 @@ export function createBackupJobs(
 
   /** Returns the first key after the lines; null at the end. */
   const read = (scan: SharedScan, maxBytes: number): Uint8Array | null => {
-    const source = new SyncBlockSource(disk, scan.keys);
+    using source = new SyncBlockSource(disk, scan.keys);
     lines.reset();
     keys.reset();
-    try {
-      const cursor = attachSharedScan(source, scan)(scan.range.spaces);
-      for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
-        const start = lines.bytes;
-        item.show(cursor, false, scan.clockSteps);
-        lines.item(item, cursor.valueStart);
-        addKey(keys, cursor, lines.bytes - start);
-      }
-      return cursor.valid ? copyBytes(cursor.key, cursor.keyStart, cursor.keyLength) : scan.range.endKey;
-    } finally {
-      source.close();
+    const cursor = attachSharedScan(source, scan)(scan.range.spaces);
+    for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
+      const start = lines.bytes;
+      item.show(cursor, false, scan.clockSteps);
+      lines.item(item, cursor.valueStart);
+      addKey(keys, cursor, lines.bytes - start);
     }
+    return cursor.valid ? copyBytes(cursor.key, cursor.keyStart, cursor.keyLength) : scan.range.endKey;
   };
 
   return {

@@ -111,23 +111,19 @@ async function followVerification(
   options: ManagementOptions,
 ): Promise<IntegrityJson> {
   say(terminal, `${node}: verifying ${totalTables} ${totalTables === 1 ? 'table' : 'tables'}, ${sizeText(totalBytes)}`);
-  const bar = startProgress(terminal, node, totalTables);
+  using bar = startProgress(terminal, node, totalTables);
   let printedAtMs = performance.now();
-  try {
-    for (;;) {
-      const integrity = await poll(node, options);
-      const { verification } = integrity;
-      if (verification === null)
-        throw new NotServingError('the node restarted during the verification; run the command again');
-      if (verification.state !== 'running') return integrity;
-      bar.update(verification.checkedTables);
-      if (terminal.stderr.isTTY !== true && performance.now() - printedAtMs >= PROGRESS_LINE_INTERVAL_MS) {
-        say(terminal, `${node}: ${verification.checkedTables} of ${totalTables} tables`);
-        printedAtMs = performance.now();
-      }
+  for (;;) {
+    const integrity = await poll(node, options);
+    const { verification } = integrity;
+    if (verification === null)
+      throw new NotServingError('the node restarted during the verification; run the command again');
+    if (verification.state !== 'running') return integrity;
+    bar.update(verification.checkedTables);
+    if (terminal.stderr.isTTY !== true && performance.now() - printedAtMs >= PROGRESS_LINE_INTERVAL_MS) {
+      say(terminal, `${node}: ${verification.checkedTables} of ${totalTables} tables`);
+      printedAtMs = performance.now();
     }
-  } finally {
-    bar.stop();
   }
 }
 
