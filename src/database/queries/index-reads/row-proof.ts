@@ -1,6 +1,10 @@
-// A regular row has the order keys of its value's fields. If these decide the whole filter and give the
-// whole order, the value need not be parsed: it matches because the access path admits its row, and its
-// rank is in that row. This holds only for a row that is known to be the value's own (rule rows-are-hints).
+// A query normally parses each value that an index finds, to check the filter and to compute the value's position in the
+// sort order (its rank). Often the index row makes that needless, because a regular row contains the order key of each
+// indexed field.
+//
+// `rowsProve` decides once for a query whether the indexed fields settle the whole filter and the whole order. `rankOf`
+// then builds each rank from a row alone. The caller must know that the row belongs to the version of the value that the
+// query reads, because an index may also have rows of other versions (rule rows-are-hints).
 
 import {
   conjuncts,

@@ -229,7 +229,7 @@ export class ColumnType {
     return asText;
   }
 
-  /** Release 0.3.0 imports a column with markers or other spellings as text, so such a column must not be refused. */
+  /** A column with markers or other spellings may well be text, so a doubt about its numbers gives only a warning. */
   #inDoubt(found: CellAt, warn: TypeOptions['warn']): ToJson {
     const mayStayText = this.#role !== 'number' && (this.#missing > 0 || this.#isRespelled);
     if (!mayStayText) throw new UsageError(this.#doubt(found));
