@@ -7,6 +7,7 @@ import {
   ClientError,
   ConflictError,
   DeadlineError,
+  explainsDoubt,
   HistoryGoneError,
   InvalidRequestError,
   LockHeldError,
@@ -117,7 +118,7 @@ export function messageOf(error: unknown): string {
     return `${error.code}: ${error.message}\n${MIRROR_HINTS[error.code]}`;
   }
   if (error instanceof ClientError) {
-    const hasUnsaidDoubt = error.outcome === 'unknown' && !error.message.endsWith('may have been executed');
+    const hasUnsaidDoubt = error.outcome === 'unknown' && !explainsDoubt(error);
     const doubt = hasUnsaidDoubt ? ' (it may or may not have taken place)' : '';
     return `${error.code}: ${error.message}${doubt}`;
   }

@@ -291,6 +291,13 @@ export function atCaller(error: unknown): unknown {
   return error instanceof ClientError ? withMessage(error, error.message) : error;
 }
 
+const EXPLAINED_DOUBTS = new WeakSet<ClientError>();
+
+/** Whether the message of the error says why its outcome is `unknown`. */
+export function explainsDoubt(error: ClientError): boolean {
+  return EXPLAINED_DOUBTS.has(error);
+}
+
 /** Changes the outcome of a write's last attempt to `unknown`, because an earlier attempt may have been executed. */
 export function asUncertain<T>(error: T): T | ClientError {
   if (!(error instanceof ClientError) || error.outcome === 'unknown' || isVerdict(error.code)) return error;
@@ -314,5 +321,7 @@ export function withNameOf(error: unknown, nameOf: (position: number) => string)
 
 function withMessage(error: ClientError, message: string, outcome = error.outcome): ClientError {
   const { code, extra, cause } = error;
-  return new (error.constructor as ErrorClass)(code, message, outcome, { extra, cause });
+  const copy = new (error.constructor as ErrorClass)(code, message, outcome, { extra, cause });
+  if (outcome !== error.outcome || explainsDoubt(error)) EXPLAINED_DOUBTS.add(copy);
+  return copy;
 }
