@@ -11,46 +11,67 @@ import { temporaryDirectory } from '../../../integration/data-directory.ts';
 import { PlaygroundProcess } from '../../playground-process.ts';
 import { runCli } from '../../run-cli.ts';
 
-test('a secure playground lets only its administrator in, by URL and by context, also in the next run', async (t) => {
-  const HOME = temporaryDirectory(t);
-  const dir = ['--dir', path.join(HOME, 'playground')];
-  const small = ['--', '--partitions', '4'];
-  const port = ['--port', `${await localPort(5)}`];
-  const first = new PlaygroundProcess(['--secure', '--nodes', '1', ...port, ...dir, ...small]);
-  const ready = await first.ready();
-  const { caFile, user, passwordFile, tokenFile } = ready as typeof ready & Administrator;
-  const hint = consoleLogin(ready.nodes[0]!, 'npx cairn', ready as typeof ready & Administrator);
-  assert.match(hint, /`npx cairn auth login --user admin`/);
-  const url = ['--url', ready.nodes[0]!.http, '--tls-ca', caFile];
-  for (const file of [passwordFile, tokenFile, caFile.replace(/crt$/, 'key')]) {
-    assert.equal(statSync(file).mode & 0o777, 0o600, file);
-  }
-  assert.equal((await runCli(['get', 'a', ...url])).code, 5);
-  assert.match((await runCli(['get', 'a', ...url.slice(0, 2)])).err, /--tls-ca has to name the authority/);
-  assert.equal((await runCli(['put', 'a', '1', ...url, '--token-file', tokenFile])).code, 0);
+type Ready = Awaited<ReturnType<PlaygroundProcess['ready']>> & Administrator;
 
-  await runCli(['context', 'set', 'play', ...url], '', { HOME });
+async function stop(playground: PlaygroundProcess): Promise<void> {
+  playground.child.kill('SIGTERM');
+  assert.equal(await playground.exited, 0, playground.errorOutput);
+}
+
+test('a secure playground', async (t) => {
+  const HOME = temporaryDirectory(t);
+  const flags = ['--port', `${await localPort(5)}`, '--dir', path.join(HOME, 'playground'), '--', '--partitions', '4'];
+  const first = new PlaygroundProcess(['--secure', '--nodes', '1', ...flags]);
+  const ready = (await first.ready()) as Ready;
+  const { caFile, user, passwordFile, tokenFile } = ready;
+  const password = readFileSync(passwordFile, 'utf8');
+  const url = ['--url', ready.nodes[0]!.http, '--tls-ca', caFile];
   const inContext = (...words: readonly string[]): ReturnType<typeof runCli> =>
     runCli([...words, '--context', 'play'], '', { HOME });
-  assert.match((await inContext('get', 'a')).err, /Log in: cairn auth login --user NAME --context play --save/);
-  const login = await inContext('auth', 'login', '--user', user, '--password-file', passwordFile, '--save');
-  assert.deepEqual([login.code, login.out], [0, ''], login.err);
-  assert.match((await inContext('auth', 'status', '-o', 'raw')).out, /^on\tyes\tadmin/);
-  const password = readFileSync(passwordFile, 'utf8');
-  first.child.kill('SIGTERM');
-  assert.equal(await first.exited, 0, first.errorOutput);
 
-  const second = new PlaygroundProcess(['--etcd', ...port, ...dir, ...small]);
-  const withEtcd = (await second.ready()) as typeof ready & Administrator;
-  assert.match((await inContext('etcd', 'status', '-o', 'raw')).out, /^yes\t/);
+  await t.test('tells how to log in', () => {
+    assert.match(consoleLogin(ready.nodes[0]!, 'npx cairn', ready), /`npx cairn auth login --user admin`/);
+  });
+
+  await t.test('lets only the owner read its secrets', () => {
+    for (const file of [passwordFile, tokenFile, caFile.replace(/crt$/, 'key')]) {
+      assert.equal(statSync(file).mode & 0o777, 0o600, file);
+    }
+  });
+
+  await t.test('serves a command by URL only with the authority and the token', async () => {
+    assert.equal((await runCli(['get', 'a', ...url])).code, 5);
+    assert.match((await runCli(['get', 'a', ...url.slice(0, 2)])).err, /--tls-ca has to name the authority/);
+    assert.equal((await runCli(['put', 'a', '1', ...url, '--token-file', tokenFile])).code, 0);
+  });
+
+  await t.test('serves a context after a login', async () => {
+    await runCli(['context', 'set', 'play', ...url], '', { HOME });
+    assert.match((await inContext('get', 'a')).err, /Log in: cairn auth login --user NAME --context play --save/);
+    const login = await inContext('auth', 'login', '--user', user, '--password-file', passwordFile, '--save');
+    assert.deepEqual([login.code, login.out], [0, ''], login.err);
+    assert.match((await inContext('auth', 'status', '-o', 'raw')).out, /^on\tyes\tadmin/);
+  });
+
+  await stop(first);
+  const second = new PlaygroundProcess(['--etcd', ...flags]);
+  const withEtcd = (await second.ready()) as Ready;
+
+  await t.test('keeps its password, the login and the data in the next run', async () => {
+    assert.equal(readFileSync(passwordFile, 'utf8'), password);
+    assert.equal((await inContext('get', 'a', '-o', 'raw')).out.trim(), '1');
+  });
+
+  await t.test('enables the etcd keyspace in a later run', async () => {
+    assert.match((await inContext('etcd', 'status', '-o', 'raw')).out, /^yes\t/);
+  });
+
   const skip = spawnSync('etcdctl', ['version']).error !== undefined && 'etcdctl is not installed';
-  await t.test('the printed command for etcdctl works', { skip }, () => {
+  await t.test('prints a command for etcdctl that works', { skip }, () => {
     const [command] = etcdExamples(withEtcd.nodes, withEtcd);
     const { stdout, stderr } = spawnSync(`${command} --dial-timeout 60s --command-timeout 60s`, { shell: true });
     assert.equal(String(stdout), 'OK\n', String(stderr));
   });
-  assert.equal(readFileSync(passwordFile, 'utf8'), password);
-  assert.equal((await inContext('get', 'a', '-o', 'raw')).out.trim(), '1');
-  second.child.kill('SIGTERM');
-  assert.equal(await second.exited, 0, second.errorOutput);
+
+  await stop(second);
 });

@@ -53,7 +53,7 @@ test('the client port enables the keyspace only for admins, and restores keys on
   await assert.rejects(writeEtcd(client, { restore }), { code: 'forbidden' });
 });
 
-test('reads, queries, indexes, watches and feeds show etcd keys of any bytes and any size', async (t) => {
+test('etcd keys of any bytes and any size', async (t) => {
   const batches: string[] = [];
   const hook = createServer(
     (request, response) => void text(request).then((body) => response.end(void batches.push(body))),
@@ -71,7 +71,7 @@ test('reads, queries, indexes, watches and feeds show etcd keys of any bytes and
   // The second operation of a Txn leaves a tombstone with etcd's fields.
   await writeEtcd(client, changes({ large: values.large, gone: null }));
 
-  const check = async (index: string): Promise<void> => {
+  const checkRange = async (): Promise<void> => {
     const { items } = (await (await fetch(`${api}/kv/range?prefix=%7Betcd%7D`)).json()) as {
       items: { revision: number }[];
     };
@@ -85,10 +85,14 @@ test('reads, queries, indexes, watches and feeds show etcd keys of any bytes and
         { keyBase64: 'e2V0Y2R9/w==', valueBase64: 'AP4=', contentType },
       ],
     );
+  };
+  const checkGets = async (): Promise<void> => {
     assert.equal((await fetch(`${api}/kv/%7Betcd%7Dgone`)).status, 404);
     assert.ok((await (await fetch(`${api}/kv/%7Betcd%7Dlarge`)).text()).includes(values.large));
     assert.equal(Buffer.from((await client.getRaw('{etcd}large'))!.bytes).toString(), values.large);
     assert.match((await cairn('log', '{etcd}gone', '-o', 'json')).out, /"deleted":true[^]*"value":\{"n":3\}/);
+  };
+  const checkQueries = async (index: string): Promise<void> => {
     for (const each of [index, false]) {
       const body = JSON.stringify({ prefix: '{etcd}', filter: { n: { $gte: 1 } }, sort: ['n'], index: each });
       const response = await fetch(`${api}/query`, {
@@ -102,27 +106,29 @@ test('reads, queries, indexes, watches and feeds show etcd keys of any bytes and
         [{ n: 1 }, large],
       );
     }
-    const watched = await cairn(
-      'watch',
-      '{etcd}',
-      '--since',
-      String(since),
-      '--previous',
-      '--limit',
-      '2',
-      '-o',
-      'json',
-    );
+  };
+  const checkWatch = async (): Promise<void> => {
+    const flags = ['--since', String(since), '--previous', '--limit', '2', '-o', 'json'];
+    const watched = await cairn('watch', '{etcd}', ...flags);
     assert.match(watched.out, /"delete".*"\{etcd\}gone".*\{"n":3\}/);
     assert.equal(watched.out.split(values.large).length, 3);
   };
-  await check('early');
+  const checkReads = async (when: string, index: string): Promise<void> => {
+    await t.test(`appear in a range ${when}`, checkRange);
+    await t.test(`appear in gets and in the log of a key ${when}`, checkGets);
+    await t.test(`appear in queries with and without an index ${when}`, () => checkQueries(index));
+    await t.test(`appear in a watch ${when}`, checkWatch);
+  };
+
+  await checkReads('before a compaction', 'early');
   await fetch(`${api}/compact`, { method: 'POST' });
   await cairn('index', 'create', 'late', '{etcd}', 'n', 'm');
-  await check('late');
-  await until('the feed has the deletion', () => batches.join().includes('"type":"delete","key":"{etcd}gone"'));
-  assert.ok(batches.join().includes('"keyBase64":"e2V0Y2R9/w==","valueBase64":"AP4="'));
-  assert.equal(batches.join().split(values.large).length, 4);
+  await checkReads('after a compaction', 'late');
+  await t.test('appear in a feed', async () => {
+    await until('the feed has the deletion', () => batches.join().includes('"type":"delete","key":"{etcd}gone"'));
+    assert.ok(batches.join().includes('"keyBase64":"e2V0Y2R9/w==","valueBase64":"AP4="'));
+    assert.equal(batches.join().split(values.large).length, 4);
+  });
 });
 
 test('an import of a whole store enables the keyspace, or says why it cannot', async (t) => {
