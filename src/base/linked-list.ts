@@ -22,6 +22,10 @@ export class LinkedList<T> {
     return this.#first;
   }
 
+  get last(): ListEntry<T> | null {
+    return this.#last;
+  }
+
   push(item: T): ListEntry<T> {
     const entry: ListEntry<T> = { item, previous: this.#last, next: null };
     if (this.#last === null) this.#first = entry;

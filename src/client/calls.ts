@@ -18,7 +18,7 @@ import type { ScanRoute } from './connection/replica-set.ts';
 import { WHOLE_DEADLINE, type StepOptions } from './step-options.ts';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.ts';
 import { SessionSlots } from './session-slots.ts';
-import { WriteOrder } from './write-order.ts';
+import { WriteOrder, type OrderedWrite } from './write-order.ts';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
@@ -47,8 +47,8 @@ export class Calls {
   /** A watch holds a permit from its attempt to resume after a revision until its first part. */
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly slots: SessionSlots;
-  readonly writes = new PendingWrites();
   readonly order = new WriteOrder();
+  readonly writes = new PendingWrites(() => this.order.pending.toArray().flatMap(({ stores }) => stores ?? []));
   #callCount = 0;
   /** Set while `close` waits for the calls in flight. */
   #onIdle: (() => void) | null = null;
@@ -141,11 +141,11 @@ export class Calls {
   /** `close` waits for a call that is made of several requests. */
   async whileUnderWay<T>(promise: Promise<T>, versionsOf?: VersionsOf<T>): Promise<T> {
     const isCounted = this.#begin();
-    const write = versionsOf && this.writes.add(promise, versionsOf);
+    const write = versionsOf && this.#addWrite(promise, versionsOf);
     try {
       return await promise;
     } finally {
-      if (write !== undefined) this.writes.remove(write);
+      if (write !== undefined) this.#endWrite(write);
       if (isCounted) this.#end();
     }
   }
@@ -172,8 +172,8 @@ export class Calls {
       limits.deadlineMs === this.#limits.deadlineMs ? this.#deadlines : undefined,
     );
     const isCounted = this.#begin();
-    const { versionsOf } = request;
-    const write = versionsOf && this.writes.add(promise, versionsOf);
+    const { versionsOf, place } = request;
+    const write = versionsOf === undefined ? place : this.#addWrite(promise, versionsOf, place);
     try {
       const result = await promise;
       if (route === this.pool) this.refreshMap();
@@ -183,9 +183,19 @@ export class Calls {
       if (isNoted && error instanceof ConflictError) this.consistency.demand(error.currentRevision);
       throw atCaller(error);
     } finally {
-      if (write !== undefined) this.writes.remove(write);
+      if (write !== undefined) this.#endWrite(write);
       if (isCounted) this.#end();
     }
+  }
+
+  #addWrite<T>(promise: Promise<T>, versionsOf: VersionsOf<T>, write = this.order.begin(null)): OrderedWrite {
+    write.stores = this.writes.add(promise, versionsOf);
+    return write;
+  }
+
+  #endWrite(write: OrderedWrite): void {
+    if (write.stores !== null) this.writes.remove(write.stores);
+    this.order.end(write);
   }
 
   /** Counts a call, unless `close` already waits: the release of a lock has a shorter time limit than its requests. */

@@ -1,7 +1,7 @@
 // `deleteRange` deletes what was written before the call. Its snapshot cannot tell which of the client's own writes
 // those are: a write may wait in the client, take another connection, or be retried, so requests pass each other in both
-// directions. The client therefore lists its pending writes. A deletion asks for the versions that the earlier and the
-// later writes to its range have stored. No write waits for a deletion.
+// directions. The client therefore lists its pending writes (write-order.ts). A deletion asks for the versions that
+// the earlier and the later writes to its range have stored. No write waits for a deletion.
 //
 // A program may have thousands of deletions beside thousands of writes. So a write finds its deletions by the prefixes of
 // its keys, and the deletions that have begun together share one pass over the pending writes. A large batch has too many
@@ -11,7 +11,6 @@ import { binarySearch } from '../base/binary-search.ts';
 import { compareBytes } from '../base/bytes.ts';
 import { xxHash32 } from '../base/hash.ts';
 import { contains, enclosingPrefix, type KeyRange } from '../base/key-ranges.ts';
-import { LinkedList, type ListEntry } from '../base/linked-list.ts';
 
 /** A write with more keys counts as a large batch. */
 const MAX_LOOKED_UP_KEYS = 8;
@@ -50,7 +49,7 @@ interface Observation {
 }
 
 export class PendingWrites {
-  readonly #writes = new LinkedList<PendingWrite>();
+  readonly #listPending: () => Iterable<PendingWrite>;
   /** By the hash of the prefix that all keys of their range have. */
   readonly #observations = new Map<number, Set<Observation>>();
   readonly #prefixLengths = new Set<number>();
@@ -58,15 +57,19 @@ export class PendingWrites {
   /** The observations up to this number have all their earlier writes. */
   #completeCount = 0;
 
-  add<T>(promise: Promise<T>, versionsOf: VersionsOf<T>): ListEntry<PendingWrite> {
-    const write: PendingWrite<T> = { promise, versionsOf, sortedKeys: null, observationCount: this.#observationCount };
-    if (this.#observations.size > 0) for (const { later } of this.#observationsOf(write)) later.add(write);
-    return this.#writes.push(write);
+  /** `listPending` returns the writes that were added and not yet removed. */
+  constructor(listPending: () => Iterable<PendingWrite>) {
+    this.#listPending = listPending;
   }
 
-  remove(entry: ListEntry<PendingWrite>): void {
-    this.#addAsEarlier(entry.item);
-    this.#writes.remove(entry);
+  add<T>(promise: Promise<T>, versionsOf: VersionsOf<T>): PendingWrite {
+    const write: PendingWrite<T> = { promise, versionsOf, sortedKeys: null, observationCount: this.#observationCount };
+    if (this.#observations.size > 0) for (const { later } of this.#observationsOf(write)) later.add(write);
+    return write;
+  }
+
+  remove(write: PendingWrite): void {
+    this.#addAsEarlier(write);
   }
 
   /** Returns the function that ends the observation, and then waits for its writes. */
@@ -88,7 +91,7 @@ export class PendingWrites {
   }
 
   #complete(): void {
-    for (const write of this.#writes.toArray()) this.#addAsEarlier(write);
+    for (const write of this.#listPending()) this.#addAsEarlier(write);
     this.#completeCount = this.#observationCount;
   }
 

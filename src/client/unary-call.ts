@@ -349,7 +349,7 @@ export class UnaryCall<T> implements Call, Expiring {
   #refused(error: ClientError, channel: Channel | null): void {
     // A write that a busy node has rejected gives up its place. Otherwise each of its pauses would stop all writes to
     // its keys, which would then return as a burst that is rejected again.
-    if (!isWorthFailover(error)) this.#request.place?.order.end(this.#request.place);
+    if (!isWorthFailover(error)) this.#request.place?.order.leave(this.#request.place);
     else if (channel !== null) this.#pool.leave(channel);
     const nowMs = this.#clock.monotonicMs();
     // The next attempt may take as long as this one, and end after the deadline. The outcome of a
@@ -416,7 +416,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #settle(): void {
     this.#settled = true;
-    this.#request.place?.order.end(this.#request.place);
+    this.#request.place?.order.leave(this.#request.place);
     if (this.#slot !== null) this.#slots!.giveBack(this.#slot);
     if (this.#channel !== null) this.#abandon(this.#channel, this.#id);
     this.#channel = null;

@@ -9,8 +9,10 @@
 // the last write of its route. So they are built only after a *disturbance*, until the writes of that time have ended.
 
 import { xxHash32 } from '../base/hash.ts';
+import { LinkedList, type ListEntry } from '../base/linked-list.ts';
 import type { Channel } from './connection/channel.ts';
 import type { Channels } from './connection/pool.ts';
+import type { PendingWrite } from './pending-writes.ts';
 
 /** One key of a write, in the chain of that key. */
 interface Link {
@@ -20,11 +22,14 @@ interface Link {
   later: Link | null;
 }
 
-/** The place of one write among the writes of its client. Only `WriteOrder` changes the fields. */
+/** The place of one write among the writes of its client. Only `WriteOrder` changes the fields of the order. */
 export class OrderedWrite {
   readonly order: WriteOrder;
   readonly sequence: number;
-  /** Null once the write has ended. */
+  readonly entry: ListEntry<OrderedWrite>;
+  /** What `deleteRange` must know of the write. Null for a deletion, and for a part of a batch. */
+  stores: PendingWrite | null = null;
+  /** Null if the write keeps no order, or has left it. */
   keys: (() => readonly Uint8Array[]) | null;
   /** Null until the write is in the chains of its keys. */
   links: Link[] | null = null;
@@ -32,35 +37,30 @@ export class OrderedWrite {
   channel: Channel | null = null;
   /** The link whose predecessor this write waits for, and the function that tries again. */
   blocked: { readonly link: Link; readonly resume: () => void } | null = null;
-  /** The neighbours among all pending writes. */
-  older: OrderedWrite | null = null;
-  newer: OrderedWrite | null = null;
 
-  constructor(order: WriteOrder, sequence: number, keys: () => readonly Uint8Array[]) {
+  constructor(order: WriteOrder, sequence: number, keys: OrderedWrite['keys']) {
     this.order = order;
     this.sequence = sequence;
+    this.entry = order.pending.push(this);
     this.keys = keys;
   }
 }
 
 export class WriteOrder {
+  /** All pending writes of the client, in the order of the user's calls. */
+  readonly pending = new LinkedList<OrderedWrite>();
   /** The newest link of each chain. */
   readonly #chains = new Map<number, Link>();
   readonly #lastChannels = new WeakMap<Channels, Channel>();
-  #oldest: OrderedWrite | null = null;
-  #newest: OrderedWrite | null = null;
   #lastSequence = 0;
   #lastTriedSequence = 0;
   /** The writes up to this sequence began before the last disturbance. */
   #disturbedSequence = 0;
 
-  /** Call it in the step of the user's call, and end the result. */
-  begin(keys: () => readonly Uint8Array[]): OrderedWrite {
-    const write = new OrderedWrite(this, ++this.#lastSequence, keys);
-    write.older = this.#newest;
-    if (this.#newest === null) this.#oldest = write;
-    else this.#newest.newer = write;
-    return (this.#newest = write);
+  /** Call it in the step of the user's call, and end the result. Without keys, the write is only listed. */
+  begin(keys: OrderedWrite['keys']): OrderedWrite {
+    if (keys !== null) this.#lastSequence++;
+    return new OrderedWrite(this, this.#lastSequence, keys);
   }
 
   /** The next write of a key may take another connection than its pending writes. */
@@ -75,7 +75,8 @@ export class WriteOrder {
       this.disturb();
     }
     this.#lastTriedSequence = Math.max(this.#lastTriedSequence, write.sequence);
-    if (write.older === null || this.#oldest!.sequence > this.#disturbedSequence) return false;
+    if (write.keys === null || write.entry.previous === null) return false;
+    if (this.pending.first!.item.sequence > this.#disturbedSequence) return false;
     this.#completeChains();
     // The predecessor of the last key tends to end last, so a large batch is seldom checked again.
     const link = write.links!.findLast(({ earlier }) => earlier !== null && earlier.write.channel !== channel);
@@ -97,25 +98,28 @@ export class WriteOrder {
   }
 
   /** From now on the write neither waits nor holds another write back. A second call does nothing. */
-  end(write: OrderedWrite): void {
-    const { older, newer, links } = write;
+  leave(write: OrderedWrite): void {
     if (write.keys === null) return;
-    if (older === null) this.#oldest = newer;
-    else older.newer = newer;
-    if (newer === null) this.#newest = older;
-    else newer.older = older;
     // An ended write in V8's old generation would keep its values alive, which costs a batch a quarter more.
-    write.keys = write.older = write.newer = write.blocked = null;
-    if (links !== null) for (const link of links) this.#unlink(link);
+    write.keys = write.blocked = null;
+    if (write.links !== null) for (const link of write.links) this.#unlink(link);
+  }
+
+  /** The write is no longer pending. A second call does nothing. */
+  end(write: OrderedWrite): void {
+    this.leave(write);
+    write.stores = null;
+    this.pending.remove(write.entry);
   }
 
   /** The writes that are in no chain yet are the newest. */
   #completeChains(): void {
-    let first: OrderedWrite | null = null;
-    for (let write = this.#newest; write?.links === null; write = write.older) first = write;
-    for (let write = first; write !== null; write = write.newer) {
+    let first: ListEntry<OrderedWrite> | null = null;
+    for (let entry = this.pending.last; entry?.item.links === null; entry = entry.previous) first = entry;
+    for (let entry = first; entry !== null; entry = entry.next) {
+      const write = entry.item;
       write.links = [];
-      for (const key of write.keys!()) {
+      for (const key of write.keys?.() ?? []) {
         const hash = xxHash32(key, 0, key.length) | 0;
         const earlier = this.#chains.get(hash) ?? null;
         if (earlier?.write === write) continue;
