@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.ts';
+import { writeEtcd } from '../../src/cli/commands/etcd/keyspace-calls.ts';
 import { ALL_ETCD_KEYS } from '../../src/database/commands/etcd/layout.ts';
 import { changes, LEASE, LIST, listed, type Listed } from '../cli/commands/etcd/keyspace-node.ts';
 import { TODAY, type Build } from './builds.ts';
@@ -51,7 +51,8 @@ async function readEtcdKeys(write: Write): Promise<EtcdKeys> {
 /** Uses the build's own code, because today's client refuses the nodes of early releases. */
 async function writerOf(nodes: Nodes, build: Build): Promise<Write> {
   const url = pathToFileURL(join(build.root, 'dist/src/cli/commands/etcd/keyspace-calls.js'));
-  const calls = (await import(url.href)) as { writeEtcd: typeof writeEtcd };
+  // Today's client is loaded from the sources, and a module of dist/ would not know it.
+  const calls = build === TODAY ? { writeEtcd } : ((await import(url.href)) as { writeEtcd: typeof writeEtcd });
   const client = nodes.client(build);
   return (write) => calls.writeEtcd(client, write);
 }
