@@ -36,7 +36,7 @@ const FREE_FAILURES = 3;
 const FIRST_WAIT_MS = 250;
 /** With a longer delay, an anonymous client could lock users out. */
 const LONGEST_WAIT_MS = 8000;
-/** A check takes some 60 ms, so the first logins of about 1,000 different users fit into this time. */
+/** A check takes some 30 ms, so the first logins of 1,000 different users fit into this time. */
 const MAX_WAIT_MS = 60_000;
 const MAX_REMEMBERED = 10_000;
 const MAX_PASSWORD_CHARACTERS = 1024;
