@@ -143,11 +143,13 @@ export interface HttpResponse {
   onAborted(handler: () => void): HttpResponse;
   /** The handler runs at intervals once the client has closed its half. uWebSockets.js aborts the response instead. */
   onHalfClosed?(handler: () => void): void;
-  /** Must be called inside the route's handler. */
+  /** Must be called inside the route's handler. `handler` must not close the connection (`body-listener.ts`). */
   onData(handler: BodyHandler): HttpResponse;
+  /** Replaces the handler of `onData`, and drops a body above `maxBytes`. Only uWebSockets.js has this method. */
+  collectBody?(maxBytes: number, handler: () => void): void;
   /** Drops the connection with its unsent bytes. The handler of `onAborted` runs, perhaps within this call. */
   close(): void;
-  /** Stops reading the request's body. Chunks may still follow, in uWebSockets.js 20.57 up to the last. */
+  /** Stops reading the request's body. Chunks may still follow, in uWebSockets.js up to the last. */
   pause(): void;
   /** Must follow `pause`. Starts `HTTP_TIMEOUT_MS` anew, in uWebSockets.js even if no timeout was running. */
   resume(): void;

@@ -97,7 +97,7 @@ export class Exchange implements AnswerTarget {
     this.context.exchanges.add(this);
     this.context.readAddressesSoon();
     if (target.isArriving && this.bodyState === 'complete') this.context.pipelining.pending(this.response);
-    this.response.onAborted(() => this.#abort());
+    this.response.onAborted(() => this.abort());
   }
 
   get requestId(): string {
@@ -231,6 +231,16 @@ export class Exchange implements AnswerTarget {
     else if (this.stage === 'executing') this.fail(interrupted(this.series.traffic !== 'read'));
   }
 
+  /** Ends the exchange of a request whose connection is closed. */
+  abort(): void {
+    if (!this.#isOpen) return;
+    this.context.pipelining.aborted(this);
+    const callback = this.onAborted;
+    this.#finish();
+    if (!this.isCounted) requestEnded(this, 'aborted');
+    callback?.();
+  }
+
   /** A response that can't be sent at once is counted as in flight before the exchange ends, so a drain waits. */
   #send(write: () => void): void {
     this.#readAddressIfSlow();
@@ -256,15 +266,6 @@ export class Exchange implements AnswerTarget {
     this.context.exchanges.delete(this);
     this.context.end();
     this.onFinished?.();
-  }
-
-  #abort(): void {
-    if (!this.#isOpen) return;
-    this.context.pipelining.aborted(this);
-    const callback = this.onAborted;
-    this.#finish();
-    if (!this.isCounted) requestEnded(this, 'aborted');
-    callback?.();
   }
 }
 

@@ -1,4 +1,4 @@
-// uWebSockets.js 20.57 reads a socket for as long as each read fills its buffer. A client that sends pipelined requests
+// uWebSockets.js reads a socket for as long as each read fills its buffer. A client that sends pipelined requests
 // or tiny chunks faster than the node handles them would thus block the event loop without end, and with it Raft's
 // heartbeats. Only closing the connection stops the reads (rule bad-input-costs-one-connection).
 

@@ -1,4 +1,4 @@
-// The chunks come from the test, so that they can ignore a pause on every system, as uWebSockets.js 20.57 does.
+// The chunks come from the test, so that they can ignore a pause on every system, as uWebSockets.js does.
 
 import assert from 'node:assert/strict';
 import test from 'node:test';

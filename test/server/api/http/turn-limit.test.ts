@@ -15,18 +15,10 @@ test('the limit applies to the requests of one turn, and never to those of many 
   assert.deepEqual([65_536, 65_536, 65_536, 131_072, 65_536].map(closesInTurn), [0, 0, 0, 1, 0]);
 });
 
-const CHUNKED = 'HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n';
-
-for (const [what, request, exceedingWork] of [
-  ['a request', 'GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n', REQUEST_WORK],
-  ['a chunk', `POST /api/v1/kv/batch ${CHUNKED}`, 1],
-  ['a discarded chunk', `POST /nowhere ${CHUNKED}`, 1],
-] as const) {
-  test(`Rule bad-input-costs-one-connection: ${what} beyond the limit closes its connection`, async (t) => {
-    const fixture = await startFixture(t);
-    const limit = t.mock.method(TurnLimit.prototype, 'isExceededBy', (work: number) => work === exceedingWork);
-    assert.equal((await rawExchange(fixture.port, [request])).text, '');
-    limit.mock.restore();
-    await fixture.put('well', 1);
-  });
-}
+test('Rule bad-input-costs-one-connection: a request beyond the limit closes its connection', async (t) => {
+  const fixture = await startFixture(t);
+  const limit = t.mock.method(TurnLimit.prototype, 'isExceededBy', () => true);
+  assert.equal((await rawExchange(fixture.port, ['GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n'])).text, '');
+  limit.mock.restore();
+  await fixture.put('well', 1);
+});

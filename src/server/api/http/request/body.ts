@@ -2,6 +2,7 @@ import { CairnError } from '../../../../base/errors.ts';
 import { encodingOf } from '../../../../encoding/import/text-decoder.ts';
 import { Exchange } from '../exchange.ts';
 import type { AnswerTarget } from '../response/answer.ts';
+import { listenForBody, stopsFlood } from './body-listener.ts';
 import { CollectedBody } from './collected-body.ts';
 import { requireJson } from './content-type.ts';
 
@@ -30,9 +31,10 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
   }
   let collected: CollectedBody | null = null;
   let received = 0;
+  let chunks = 0;
   exchange.bodyState = 'reading';
   exchange.stage = 'waiting';
-  exchange.response.onData((chunk, isLast) => {
+  listenForBody(exchange, (chunk, isLast) => {
     if (!exchange.isOpen) return exchange.onDiscardedChunk?.(chunk, isLast);
     if (isLast) {
       exchange.bodyState = 'complete';
@@ -53,7 +55,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
       run(exchange, use, body, contentEncoding, isRaw),
     );
     collected.add(bytes, isLast);
-    if (!isLast && exchange.isOpen && exchange.context.turnLimit.isExceededBy(1)) exchange.response.close();
+    if (!isLast && exchange.isOpen && stopsFlood(exchange, ++chunks)) exchange.abort();
   });
 }
 

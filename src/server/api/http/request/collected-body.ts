@@ -1,6 +1,6 @@
 // A body that arrives in several chunks takes memory from the budget. Without memory, the body waits with its socket
 // paused. But a pause does not stop the chunks at once: each server delivers what it has already read, and
-// uWebSockets.js 20.57 goes on reading for as long as each read fills its buffer of 512 KiB. Fast clients can thus
+// uWebSockets.js goes on reading for as long as each read fills its buffer of 512 KiB. Fast clients can thus
 // deliver many whole bodies in one turn of the event loop, also to paused sockets. These rules bound the memory:
 // - A fast client's body reserves its whole length at once. The kernel's buffer for a new connection is then still
 //   small, so the pause takes effect, and the body waits outside the node's memory.

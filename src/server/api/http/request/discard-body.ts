@@ -5,6 +5,7 @@
 
 import type { BodyHandler, HttpResponse } from '../../../../ports/http.ts';
 import type { HttpContext } from '../context.ts';
+import { ignoreBody, listenForBody, stopsFlood } from './body-listener.ts';
 
 const MAX_DISCARDED_BYTES = 256 << 20;
 /** A client that sends nothing for this long is probably waiting for the response. */
@@ -17,7 +18,7 @@ export interface IncomingBody {
   readonly context: HttpContext;
   readonly response: HttpResponse;
   bodyState: BodyState;
-  /** `readBody` passes on the chunks of a rejected request, as uWebSockets.js cannot replace a running listener. */
+  /** `readBody` passes on the chunks of a rejected request, because only the route's handler may call `onData`. */
   onDiscardedChunk?: BodyHandler | null;
 }
 
@@ -26,6 +27,7 @@ export function discardBody(request: IncomingBody, respond: () => void, onAborte
   const { context, response } = request;
   let discardedBytes = 0;
   let checkedBytes = 0;
+  let chunks = 0;
   let timer = context.clock.setTimer(SILENCE_MS, checkProgress);
 
   function finish(callback: () => void): void {
@@ -36,20 +38,27 @@ export function discardBody(request: IncomingBody, respond: () => void, onAborte
     context.end();
   }
 
+  function respondEarly(): void {
+    ignoreBody(response);
+    finish(respond);
+  }
+
   function checkProgress(): void {
-    if (discardedBytes === checkedBytes) return finish(respond);
+    if (discardedBytes === checkedBytes) return respondEarly();
     checkedBytes = discardedBytes;
     timer = context.clock.setTimer(SILENCE_MS, checkProgress);
   }
 
   function discard(chunk: ArrayBuffer | Uint8Array, isLast: boolean): void {
+    if (request.bodyState === 'complete') return;
     discardedBytes += chunk.byteLength;
-    if (isLast || discardedBytes > MAX_DISCARDED_BYTES) finish(respond);
-    else if (request.bodyState !== 'complete' && context.turnLimit.isExceededBy(1)) response.close();
+    if (isLast) finish(respond);
+    else if (discardedBytes > MAX_DISCARDED_BYTES) respondEarly();
+    else if (stopsFlood(request, ++chunks)) finish(onAborted);
   }
 
   context.begin();
   response.onAborted(() => finish(onAborted));
-  if (request.bodyState === 'unread') response.onData(discard);
+  if (request.bodyState === 'unread') listenForBody(request, discard);
   else request.onDiscardedChunk = discard;
 }

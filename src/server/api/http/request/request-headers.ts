@@ -34,6 +34,8 @@ export class RequestHeaders {
   /** -1 when there is none. */
   contentLength = -1;
   isChunked = false;
+  /** `Connection: close`. Like uWebSockets.js, this looks only at the length of the value. */
+  asksToClose = false;
   ifMatch = '';
   ifNoneMatch = '';
   idempotencyKey = '';
@@ -105,6 +107,7 @@ export class RequestHeaders {
     this.contentEncoding = '';
     this.contentLength = -1;
     this.isChunked = false;
+    this.asksToClose = false;
     this.ifMatch = '';
     this.ifNoneMatch = '';
     this.idempotencyKey = '';
@@ -131,6 +134,9 @@ export class RequestHeaders {
       case 'host':
         if (this.#host !== null) this.#framingProblem = 'a request must have only one Host header';
         this.#host ??= value;
+        break;
+      case 'connection':
+        this.asksToClose ||= Buffer.byteLength(value) === 'close'.length;
         break;
       case 'content-type':
         this.contentType = value;

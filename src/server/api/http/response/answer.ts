@@ -61,16 +61,17 @@ export function writeAnswer(
     return;
   }
   const closes = context.draining || (context.cutOff.isActive && letsGo(target, status, headers));
+  const hasBody = !target.headOnly && status !== 304;
+  if (closes && hasBody) return writeLastAnswer(target, status, 'Content-Type', head, body);
   if (status !== 200) response.writeStatus(statusLine(status));
-  if (target.headOnly || status === 304) {
+  if (!hasBody) {
     // The length would have to be that of the 200, or of the endless stream.
     if (status !== 304 && caching !== 'stream') head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
     if (closes) head += '\r\nConnection: close';
     response.writeHeader('Content-Type', head).endWithoutBody();
   } else {
     response.writeHeader('Content-Type', head);
-    if (closes) response.end(body, true);
-    else sendBody(target, response, body);
+    sendBody(target, response, body);
   }
   requestEnded(target, status);
 }
@@ -105,8 +106,8 @@ export function writeJson(target: AnswerTarget, body: object, status = 200): voi
 
 /**
  * Writes the answer that closes the connection, at the end of the loop turn. After an immediate
- * answer uWebSockets would serve the next request of the same input. `name` is that of the first
- * header.
+ * answer uWebSockets would serve the next request of the same input, even if it has closed the
+ * connection (`body-listener.ts`). `name` is that of the first header.
  */
 export function writeLastAnswer(
   target: AnswerTarget,
