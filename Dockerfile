@@ -1,8 +1,8 @@
 # docker build -t cairn . && docker run -e CAIRN_INSECURE=true -p 127.0.0.1:8080:8080 -v cairn:/data cairn
 # In a container a node listens on all addresses. So it needs TLS, or CAIRN_INSECURE=true: whoever reaches a port
 # may use it. deploy/compose-secure.yaml has TLS.
-# Node.js 24 and Debian trixie: npm has no build of uWebSockets.js for Node.js 26, or for a glibc before 2.38.
-FROM node:24-trixie-slim AS build
+# Debian trixie has the glibc that uWebSockets.js needs, 2.38 or later.
+FROM node:26-trixie-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
@@ -10,13 +10,12 @@ COPY . .
 # The build, then only what runs: production dependencies, uWebSockets.js, DuckDB and the ONNX runtime, without their
 # files for other platforms. Files from a clone keep their modes, which a strict umask closes to the image's user.
 RUN npm run build \
-  && npm pkg delete devDependencies.@duckdb/node-api devDependencies.onnxruntime-web 'devDependencies[uWebSockets.js]' \
+  && npm pkg delete devDependencies.@duckdb/node-api devDependencies.onnxruntime-web \
   && npm pkg set 'dependencies.@duckdb/node-api=*' 'dependencies.onnxruntime-web=*' \
-    'dependencies[uWebSockets.js]=npm:@btc-vision/uwebsockets.js@*' \
   && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs \
   && chmod -R a+rX package.json LICENSE dist
 
-FROM node:24-trixie-slim
+FROM node:26-trixie-slim
 # jemalloc returns freed memory that glibc's allocator would keep (docs/operate/tune.md#memory-allocator).
 RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 && rm -rf /var/lib/apt/lists/*
 # LD_PRELOAD has no path, because the library's directory depends on the architecture.

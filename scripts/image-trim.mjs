@@ -1,5 +1,5 @@
 // Removes from node_modules what can't load here. Packages ship native binaries for all platforms and
-// Node versions, 230 MB in sum, and the ONNX runtime has 130 MB of builds for browsers and GPUs. Run
+// Node versions, and the ONNX runtime has 130 MB of builds for browsers and GPUs. Run
 // once while the image is built, with the Node and on the platform that it is for.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
@@ -58,7 +58,7 @@ function loadsHere(parts) {
   // prebuilds/linux-x64/..., as prebuildify lays them out
   const prebuilds = parts.indexOf('prebuilds');
   if (prebuilds !== -1 && parts.length > prebuilds + 2) return parts[prebuilds + 1] === here;
-  // uws_linux_x64_137.node: platform, architecture, Node's ABI
+  // uws_linux_x64_147.node: platform, architecture, Node's ABI
   const named = /^uws_([a-z0-9]+)_([a-z0-9]+)_(\d+)\.node$/.exec(parts.at(-1) ?? '');
   return named === null || (`${named[1]}-${named[2]}` === here && named[3] === process.versions.modules);
 }

@@ -36,10 +36,12 @@ export const DUCKDB = '@duckdb/node-api';
 export const ONNX_RUNTIME = 'onnxruntime-web';
 /** Only the test of the OpenAPI description needs them. oazapfts brings its own TypeScript compiler. */
 export const CLIENT_GENERATORS = ['oazapfts', 'openapi-typescript', 'openapi-fetch'];
-/** Only the container image, and the tests on its Node.js, can load this build. */
-const UWS = 'uWebSockets.js';
 /** `npm ci` installs them. `prepare` installs one only when it is asked to, and keeps it from then on. */
-const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME, UWS, ...CLIENT_GENERATORS];
+const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME, ...CLIENT_GENERATORS];
+/** An optional dependency, which npm downloads from UWS_HOST. */
+const UWS = 'uWebSockets.js';
+const UWS_HOST = 'codeload.github.com';
+const UWS_HOST_TIMEOUT_MS = 5000;
 const LOOK_MS = 100;
 const LONGEST_MS = 600_000;
 
@@ -150,10 +152,15 @@ function installed() {
     if (name === '') continue;
     const found = present[name];
     const mayBeAbsent = entry.optional || !needed.has(name);
-    if (found === undefined ? !mayBeAbsent : found.version !== entry.version || found.integrity !== entry.integrity)
-      return false;
+    if (found === undefined ? !mayBeAbsent : !isSamePackage(found, entry)) return false;
   }
   return true;
+}
+
+/** A package from git is known by its commit, and any other by its checksum. */
+function isSamePackage(found, entry) {
+  const identity = entry.resolved?.startsWith('git+') ? 'resolved' : 'integrity';
+  return found.version === entry.version && found[identity] === entry[identity];
 }
 
 /** The folders of the lock file that the checkout needs, directly or not, if it does without the packages `leftOut`. */
@@ -226,8 +233,25 @@ function npm(command, sentence, isDryRun = false) {
   // An npm that runs this script hands its own settings down, as those of `npm install --global --omit=dev`.
   const here = ['--global=false', '--location=project', `--dry-run=${isDryRun}`, '--include=dev', '--include=optional'];
   const args = [...command, '--ignore-scripts', '--package-lock=true', ...here, '--loglevel=error'];
+  if (!isDryRun && !isPresent(UWS) && !uwsHostAnswers()) {
+    say(`${UWS_HOST} cannot be reached, so ${UWS} is left out; \`npm ci\` tries again`);
+    args.push('--allow-git=none');
+  }
   // A dry run lists every package.
   run('npm', args, sentence, isDryRun ? 'ignore' : 2);
+}
+
+// Behind a firewall that drops packets, the download would fail only after minutes. The request is made by npm, so that
+// its proxy settings apply. The host is no registry, so any HTTP status counts as an answer.
+function uwsHostAnswers() {
+  const args = ['ping', `--registry=https://${UWS_HOST}`, '--fetch-retries=0', '--update-notifier=false', '--json'];
+  // On a busy machine, npm alone takes seconds to start.
+  const startMs = Date.now();
+  spawnSync('npm', ['--version']);
+  const timeout = UWS_HOST_TIMEOUT_MS + 4 * (Date.now() - startMs);
+  const options = { cwd: root, encoding: 'utf8', timeout, killSignal: 'SIGKILL' };
+  const { status, stdout } = spawnSync('npm', args, options);
+  return status === 0 || /"code": "E\d{3}"/.test(stdout);
 }
 
 function generate() {

@@ -112,8 +112,6 @@ export interface Surroundings {
   readonly encryptionKeys?: KeyList | undefined;
   /** Makes a start fail that still waits for the nodes of --discover or --join. */
   readonly stopSignal?: AbortSignal;
-  /** The log goes to a terminal, where details would bury the node's addresses. */
-  readonly isTerminal?: boolean;
 }
 
 const VERSION = (JSON.parse(readFileSync(packageFile('package.json'), 'utf8')) as { version: string }).version;
@@ -138,7 +136,7 @@ export async function startNode(
   onRemoved: () => void,
   surroundings: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
-  const { machine, output, encryptionKeys, stopSignal, isTerminal } = surroundings;
+  const { machine, output, encryptionKeys, stopSignal } = surroundings;
   const startedAtMs = markStart(new NodeClock());
   await prepareFastPaths(logger);
   const httpServer = chooseServer(config.httpServer);
@@ -211,8 +209,7 @@ export async function startNode(
       startedAtMs,
     });
     const { description, reason } = httpServer;
-    const level = isTerminal === true ? 'debug' : 'info';
-    logger[level]({ reason }, `the HTTP port uses ${description}`);
+    logger.info({ reason }, `the HTTP port uses ${description}`);
     await startServing(parts, node, clients, plugins);
     shutdown = new Shutdown({ ...config, node, clients, clock, onFatal });
     return runningNode(shutdown, node, clients, audit, closeAll);

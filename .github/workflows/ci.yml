@@ -33,6 +33,9 @@ jobs:
           node-version: 26
       # It installs and builds by itself, as in a user's fresh clone.
       - run: npm test
+      # Without the library, the tests pass on the built-in server.
+      - name: The tests have run with uWebSockets.js
+        run: node --eval "require('uWebSockets.js')"
 
   install:
     runs-on: ubuntu-latest
@@ -52,6 +55,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: docker build --tag cairn .
       - run: docker run --rm cairn --version
+      - name: The image has uWebSockets.js
+        run: docker run --rm --env CAIRN_INSECURE=true cairn doctor --http-server uws
       - uses: actions/setup-node@v4
         with:
           node-version: 26

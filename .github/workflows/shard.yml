@@ -17,8 +17,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ inputs.shard == 'all' && 240 || 90 }}
     container:
-      # .ci/run installs Debian's packages, for which it must be root.
-      image: node:26-bookworm
+      # .ci/run installs Debian's packages, for which it must be root. uWebSockets.js needs the glibc of trixie.
+      image: node:26-trixie
       # Tests mount file systems, create network namespaces, and wait until orphaned processes are reaped.
       options: --privileged --init --shm-size 2g
     env:

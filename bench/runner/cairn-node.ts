@@ -56,7 +56,7 @@ export async function startCairn(
   };
 }
 
-/** Names the Node.js and the HTTP server of a node that has just started: "Node.js 24.16.0, uWebSockets.js 20.57.0". */
+/** Names the Node.js and the HTTP server of a node that has just started: "Node.js 26.1.0, uWebSockets.js 20.69.0". */
 export function runtimeOf({ child }: CairnNode): Promise<string> {
   return child.line(runtimeInLogLine);
 }

@@ -69,11 +69,6 @@ export const MIN_BODY_PROGRESS_BYTES = 160 << 10;
  */
 export const MAX_HEAD_BYTES = 64 << 10;
 export const MAX_HEADERS = 98;
-/**
- * The limit for all that one `cork` of a stream writes. Beyond it, uWebSockets.js loses bytes if
- * the client is slow.
- */
-export const MAX_CORKED_BYTES = 16 << 10;
 
 /** Valid only until the handler returns. Each string may keep the whole head in memory, so large caches copy it. */
 export interface HttpRequest {

@@ -15,6 +15,7 @@ import { runKeyvSuite } from './keyv-suite.ts';
 import { startLockedRegistry } from './locked-registry.ts';
 import { checkWithPnpm } from './pnpm.ts';
 import { commitSnapshot, hasGit } from './snapshot.ts';
+import { checkDownload, withoutGitHub } from './uws-download.ts';
 
 /** It ends an npm that hangs. */
 const LIMIT_MS = 1_200_000;
@@ -35,6 +36,7 @@ const url = `git+file://${repository}`;
 // Neither the settings of the user count, nor those that `npm run` hands down.
 const env = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:npm|git)_/i.test(name))),
+  ...withoutGitHub(),
   npm_config_userconfig: path.join(shared, 'no-user-settings'),
   npm_config_globalconfig: path.join(shared, 'no-global-settings'),
   npm_config_cache: cache,
@@ -85,6 +87,11 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
       assert.deepEqual(large(), ['onnxruntime-common', 'onnxruntime-web']);
     });
   });
+
+  for (const host of ['answers', 'refuses', 'is silent'] as const) {
+    test(`a clone and its package install where the host of uWebSockets.js ${host}`, (t) =>
+      checkDownload(t, host, env));
+  }
 
   // A package of one file takes only seconds, so this test also runs with --without-git-urls.
   test('with the documented flags, npm accepts a git URL and runs its prepare script', async (t) => {

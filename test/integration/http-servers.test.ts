@@ -43,21 +43,21 @@ test('where no uWebSockets.js runs, a node serves with node:net and says why, un
   const run = (...args: string[]) =>
     spawnSync(process.execPath, [CAIRN, ...args], { encoding: 'utf8', env: { ...process.env, ...STRANGE_NODE } });
   const refused = run('serve', '--data-dir', join(directory, 'data'), '--http-server', 'uws');
-  assert.match(
-    refused.stderr,
-    /^error: .*--http-server uws: no build of uWebSockets\.js is installed .*Use --http-server auto.*\n$/,
-  );
+  assert.match(refused.stderr, /^error: .*--http-server uws: \S*uWebSockets\.js is not .*Use --http-server auto.*\n$/);
   assert.deepEqual([refused.status, readdirSync(directory)], [1, []]);
 
   const doctor = run('doctor', '--syncs', '1', '--data-dir', directory);
-  assert.match(doctor.stderr, /The HTTP port will use node:net .*: no build of uWebSockets\.js is installed/);
+  assert.match(
+    doctor.stderr,
+    /The HTTP port will use node:net .*uWebSockets\.js is not (?:installed|used: Cannot find module)/,
+  );
   assert.equal(doctor.status, 0);
 
   const server = await startServer(directory, SMALL, STRANGE_NODE);
   afterwards(t, () => server.stop('SIGKILL'));
   assert.match(
     String(logged(server, 'the HTTP port uses node:net')?.['reason']),
-    /^no build of uWebSockets\.js is installed/,
+    /uWebSockets\.js is not (?:installed|used)/,
   );
   const agent = new Agent();
   await put(agent, server.httpPort, 'a', 'one');

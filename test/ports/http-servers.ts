@@ -61,9 +61,12 @@ function tested(kind: TestedServer['kind'], name: string, http: Http, hasTls: bo
   };
 }
 
-const { library } = findUws();
+const found = findUws();
+const { library } = found;
+/** The reason for skipping a test of uWebSockets.js, or false. */
+export const WITHOUT_UWS = found.library === null && found.problem;
 
-/** Without uWebSockets.js where no build of it runs. */
+/** Without uWebSockets.js where it does not load. */
 export const SERVERS: readonly TestedServer[] = [null, CERTIFICATE].flatMap((certificate) => {
   const hasTls = certificate !== null;
   const node = tested('node', 'node:net', new NodeHttp({ certificate }), hasTls);

@@ -50,11 +50,11 @@ export function hasFeature({ version }: Pick<Build, 'version'>, feature: keyof t
   return version !== null && version >= FIRST_VERSIONS[feature];
 }
 
-/** The first releases need uWebSockets.js, which loads on the Node.js that `.ci/run` installs for the image's tests. */
+/** The first releases need uWebSockets.js, which loads on the Node.js 24 that `.ci/release` installs. */
 export function nodeJsOf(build: Build): string {
   const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
-  const ofImage = join(cache, 'cairn/tools/nodejs24-glibc2.39/bin/node');
-  return !hasFeature(build, 'built-in-http-server') && existsSync(ofImage) ? ofImage : process.execPath;
+  const old = join(cache, 'cairn/tools/nodejs24-glibc2.39/bin/node');
+  return !hasFeature(build, 'built-in-http-server') && existsSync(old) ? old : process.execPath;
 }
 
 export function clientUrl(root: string): string {

@@ -1,4 +1,4 @@
-import { HTTP_TIMEOUT_MS, type Http, type HttpListener, type HttpRoute } from '../../ports/http.ts';
+import type { Http, HttpListener, HttpRoute } from '../../ports/http.ts';
 import type { HttpOptions } from './http-options.ts';
 import { portTaken } from './port-taken.ts';
 import { withContinue } from './uws-continue.ts';
@@ -23,15 +23,6 @@ export class UwsHttp implements Http {
   async listen(host: string, port: number, routes: readonly HttpRoute[]): Promise<HttpListener> {
     return new UwsListener(this.#uws, this.#options, host, port, routes);
   }
-}
-
-/**
- * The fork waits 30 s where the makers' releases wait 10. Only it has these calls, and it works
- * without them.
- */
-interface ForkTimeouts {
-  setIdleTimeout?(seconds: number): void;
-  setResponseTimeout?(seconds: number): void;
 }
 
 class UwsListener implements HttpListener {
@@ -97,12 +88,10 @@ class UwsListener implements HttpListener {
 
   #addApp(): void {
     const files = this.#options.certificate?.files;
-    const app: App & ForkTimeouts =
+    const app =
       files === undefined
         ? this.#uws.App()
         : this.#uws.SSLApp({ cert_file_name: files.certFile, key_file_name: files.keyFile });
-    app.setIdleTimeout?.(HTTP_TIMEOUT_MS / 1000);
-    app.setResponseTimeout?.(HTTP_TIMEOUT_MS / 1000);
     for (const { method, pattern, handler } of this.#routes) {
       const isRead = method === 'get' || method === 'head';
       app[method === 'delete' ? 'del' : method](pattern, isRead ? handler : withContinue(handler));

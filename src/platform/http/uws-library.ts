@@ -1,10 +1,10 @@
 /**
- * Finds a build of uWebSockets.js that runs here. Its makers publish it on GitHub only, so the container image has a
- * fork (docs/operate/http-servers.md). A release of the makers that the operator has installed goes first.
+ * Loads uWebSockets.js. It is an optional dependency, because its makers publish it only on GitHub, and only for some
+ * systems (docs/operate/http-servers.md).
  */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { MAX_HEAD_BYTES, type RouteHandler } from '../../ports/http.ts';
 
 declare const listenSocketBrand: unique symbol;
@@ -24,7 +24,7 @@ export type App = {
   close(): App;
 };
 
-/** The part of the makers' API that Cairn uses. Every release from 20.57 on has it. */
+/** The part of the makers' API that Cairn uses. */
 export interface UwsModule {
   App(): App;
   SSLApp(options: { readonly key_file_name: string; readonly cert_file_name: string }): App;
@@ -35,65 +35,44 @@ export interface UwsModule {
 
 export interface UwsLibrary {
   readonly uws: UwsModule;
-  /** Logs and the status show it, for example "uWebSockets.js 20.57.0". */
+  /** Logs and the status show it, for example "uWebSockets.js 20.69.0". */
   readonly description: string;
-  /** The name in its package.json. */
-  readonly packageName: string;
 }
 
-export interface UwsSearch {
-  /** Null: none runs here. */
-  readonly library: UwsLibrary | null;
-  /** Why a release of the makers that is installed is not used; '' otherwise. */
-  readonly passedOver: string;
-}
+/** `problem` is one line that says why the library cannot be used. */
+export type UwsSearch = { readonly library: UwsLibrary } | { readonly library: null; readonly problem: string };
 
-export const MAKERS_PACKAGE = 'uWebSockets.js';
-/** Versions 20.x are compared by their x. */
-const OLDEST_USABLE = 57;
+const PACKAGE = 'uWebSockets.js';
+/** Earlier releases may lose bytes of a large write to a slow client. */
+const MIN_MINOR_VERSION = 69;
 
 const require = createRequire(import.meta.url);
 
-/**
- * `folders`: where to look for the makers' release. Default: wherever Node.js looks for packages.
- */
-export function findUws(folders: readonly string[] = require.resolve.paths(MAKERS_PACKAGE) ?? []): UwsSearch {
-  // The library reads this when it is loaded.
-  process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(MAX_HEAD_BYTES);
-  let passedOver = '';
-  // The fork is installed under the makers' name, but has its own in package.json.
-  for (const directory of folders.map((folder) => join(folder, MAKERS_PACKAGE))) {
-    try {
-      if (!existsSync(directory) || manifestIn(directory).name !== MAKERS_PACKAGE) continue;
-      return { library: load(directory), passedOver: '' };
-    } catch (error) {
-      passedOver ||= `${directory} is not used: ${(error as Error).message.split('\n')[0]}`;
-    }
-  }
+/** Takes the library from the first of `folders` that has it. Default: wherever Node.js looks for packages. */
+export function findUws(folders: readonly string[] = require.resolve.paths(PACKAGE) ?? []): UwsSearch {
+  const directory = folders.map((folder) => join(folder, PACKAGE)).find((each) => existsSync(join(each, 'uws.js')));
+  if (directory === undefined) return { library: null, problem: `${PACKAGE} is not installed` };
   try {
-    return { library: load(dirname(require.resolve(MAKERS_PACKAGE))), passedOver };
-  } catch {
-    // The fork is not installed, has no binary for this Node.js, or needs a newer glibc.
-    return { library: null, passedOver };
+    return { library: load(directory) };
+  } catch (error) {
+    return { library: null, problem: `${directory} is not used: ${causeOf(error as Error)}` };
   }
 }
 
 function load(directory: string): UwsLibrary {
-  const { name, version } = manifestIn(directory);
+  const { version } = require(join(directory, 'package.json')) as { version: string };
   const [major, minor = 0] = version.split('.').map(Number);
-  if (major !== 20 || minor < OLDEST_USABLE)
-    throw new Error(
-      `this version of uWebSockets.js is not supported: expected 20.${OLDEST_USABLE} or a later 20.x, found ${version}`,
-    );
-  return {
-    uws: require(join(directory, 'uws.js')) as UwsModule,
-    description: `uWebSockets.js ${version}`,
-    packageName: name,
-  };
+  if (major !== 20 || minor < MIN_MINOR_VERSION)
+    throw new Error(`expected version 20.${MIN_MINOR_VERSION} or a later 20.x, found ${version}`);
+  // The library reads this when it is loaded.
+  process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(MAX_HEAD_BYTES);
+  return { uws: require(join(directory, 'uws.js')) as UwsModule, description: `${PACKAGE} ${version}` };
 }
 
-function manifestIn(directory: string): { readonly name: string; readonly version: string } {
-  return require(join(directory, 'package.json')) as { name: string; version: string };
+/** Whatever has failed, the library's message lists the supported systems. The cause follows after an empty line. */
+function causeOf({ message }: Error): string {
+  const [first, cause = first!] = message.split('\n\n');
+  return cause.split('\n')[0]!.replace(/^Error: /, '');
 }
 
 /** undefined where there is none: on systems with musl, and on others than Linux. */

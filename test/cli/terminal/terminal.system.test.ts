@@ -16,7 +16,7 @@ test('npm start on a terminal: "ready" with a command that works; one Ctrl-C is 
   const flags = ['--data-dir', temporaryDirectory(t), ...FREE_PORTS, ...SMALL, '--shutdown-notice', '300ms'];
   const { child, output, exited } = onTerminal(t, `npm start -- ${flags.join(' ')}`);
   await until('the node is ready', () => /Try, .*\n.*\n/.test(output()));
-  assert.doesNotMatch(output(), /the HTTP port uses/);
+  assert.equal(output().match(/the HTTP port uses/g)?.length, 1);
   const [, consoleUrl, apiUrl] =
     /\n {2}Console +(\S+)\n {2}HTTP API +(\S+)\n {2}Client endpoint +\S+:\d+\n/.exec(output()) ?? [];
   const page = await fetch(apiUrl!);

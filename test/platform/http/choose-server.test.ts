@@ -7,21 +7,21 @@ import { findUws, type UwsSearch } from '../../../src/platform/http/uws-library.
 import { temporaryDirectory } from '../../integration/data-directory.ts';
 
 /** A folder of packages with one that is installed as uWebSockets.js. */
-function installed(t: TestContext, name: string, version: string, code = ''): string {
+function installed(t: TestContext, version: string, code = ''): string {
   const folder = temporaryDirectory(t);
   mkdirSync(join(folder, 'uWebSockets.js'));
-  writeFileSync(join(folder, 'uWebSockets.js/package.json'), JSON.stringify({ name, version }));
+  writeFileSync(join(folder, 'uWebSockets.js/package.json'), JSON.stringify({ version }));
   writeFileSync(join(folder, 'uWebSockets.js/uws.js'), code);
   return folder;
 }
 
-test('auto takes uWebSockets.js unless no build runs', (t) => {
-  const none = (): UwsSearch => ({ library: null, passedOver: '' });
-  const current = (): UwsSearch => findUws([installed(t, 'uWebSockets.js', '20.67.0')]);
+test('auto takes uWebSockets.js if it is installed', (t) => {
+  const none = (): UwsSearch => findUws([temporaryDirectory(t)]);
+  const current = (): UwsSearch => findUws([temporaryDirectory(t), installed(t, '20.69.0')]);
   for (const [wanted, find, expected] of [
-    ['auto', none, /^node:net .*: no build of uWebSockets\.js is installed for Node\.js \d+/],
-    ['auto', current, /^uWebSockets\.js 20\.67\.0: it is the default/],
-    ['uws', current, /^uWebSockets\.js 20\.67\.0: --http-server uws/],
+    ['auto', none, /^node:net .*: uWebSockets\.js is not installed$/],
+    ['auto', current, /^uWebSockets\.js 20\.69\.0: it is the default; .*HTTP\/1\.0.* --http-server node$/],
+    ['uws', current, /^uWebSockets\.js 20\.69\.0: --http-server uws/],
     ['node', current, /^node:net .*: --http-server node/],
   ] as const) {
     const { description, reason } = chooseServer(wanted, find);
@@ -30,23 +30,15 @@ test('auto takes uWebSockets.js unless no build runs', (t) => {
   assert.throws(() => chooseServer('uws', none), { code: 'configuration', message: /Use --http-server auto/ });
 });
 
-test("the makers' release goes before a copy of the same name that is nearer", (t) => {
-  const folders = [installed(t, '@other/uwebsockets.js', '20.99.0'), installed(t, 'uWebSockets.js', '20.66.0')];
-  const { description, reason } = chooseServer('auto', () => findUws(folders));
-  assert.equal(description, 'uWebSockets.js 20.66.0');
-  assert.match(reason, /the official release/);
-});
-
-test("a release of the makers that can't be used is passed over, with the cause", (t) => {
+test('a library that does not load is reported with the cause', (t) => {
+  const throwing = (message: string): string => installed(t, '20.69.0', `throw new Error(${JSON.stringify(message)})`);
   for (const [folder, cause] of [
-    [installed(t, 'uWebSockets.js', '20.66.0', 'throw new Error("no binary\\nmore")'), /is not used: no binary$/],
-    [
-      installed(t, 'uWebSockets.js', '20.4.0'),
-      /is not used: .* not supported: expected 20\.57 or a later 20\.x, found 20\.4\.0$/,
-    ],
+    [throwing('no binary\nmore'), /is not used: no binary$/],
+    [throwing('It runs on some systems.\n\nError: GLIBC_2.38 not found\nmore'), /is not used: GLIBC_2\.38 not found$/],
+    [installed(t, '20.57.0'), /is not used: expected version 20\.69 or a later 20\.x, found 20\.57\.0$/],
   ] as const) {
     const { description, reason } = chooseServer('auto', () => findUws([folder]));
-    assert.equal(description, chooseServer('auto', () => findUws([])).description);
+    assert.match(description, /^node:net/);
     assert.match(reason, cause);
   }
 });

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BodyStream, MAX_SLOW_STREAMS } from '../../../../src/server/api/http/response/body-stream.ts';
+import {
+  BodyStream,
+  MAX_SLOW_STREAMS,
+  STREAM_PIECE_BYTES,
+} from '../../../../src/server/api/http/response/body-stream.ts';
 import type { Exchange } from '../../../../src/server/api/http/exchange.ts';
-import { MAX_CORKED_BYTES } from '../../../../src/ports/http.ts';
 
 const HEADERS = `text/plain\r\nX: ${'x'.repeat(5000)}`;
-/** What uWebSockets.js adds to the first chunk, at most. */
-const FRAMING_BYTES = 200;
 
 /**
  * A response that keeps the rules of uWebSockets.js, over a socket that is full exactly when the test
@@ -27,7 +28,6 @@ class StrictResponse {
   cork(write: () => void): void {
     assert.ok(!this.isInHandler, "a cork within the handler's has no buffer of its own");
     write();
-    assert.ok(this.#corkedBytes + FRAMING_BYTES <= MAX_CORKED_BYTES, `${this.#corkedBytes} bytes in one cork`);
     this.bufferedBytes += this.#corkedBytes;
     this.#corkedBytes = 0;
     this.#flush();
@@ -79,7 +79,7 @@ test('wherever the socket gets full, little is buffered, and the last bytes leav
     response.isInHandler = false;
     for (const callback of deferred) callback();
     for (let i = 0; i < 200; i++) {
-      assert.ok(response.bufferedBytes <= 3 * MAX_CORKED_BYTES, `${response.bufferedBytes} bytes are buffered`);
+      assert.ok(response.bufferedBytes <= 3 * STREAM_PIECE_BYTES, `${response.bufferedBytes} bytes are buffered`);
       response.read(readBytes);
     }
     await sent;
@@ -99,7 +99,7 @@ test("only a limited number of stalled streams outlast the server's timeout", ()
   };
   const clock = { setTimer, defer: (callback: () => void) => setTimer(0, callback) };
   const context = { clock, slowStreams: new Set() };
-  const body = Buffer.alloc(MAX_CORKED_BYTES);
+  const body = Buffer.alloc(STREAM_PIECE_BYTES + 1);
   const streams = Array.from({ length: MAX_SLOW_STREAMS + 2 }, () => {
     const response = Object.assign(new StrictResponse(), { isInHandler: false });
     const exchange = { isOpen: true, response, context, sendsPart() {} } as unknown as Exchange;

@@ -1,23 +1,18 @@
 /**
  * Sends a body of unknown length as fast as the client reads. Two properties of uWebSockets.js
  * shape it:
- * - If one `cork` writes more than its buffer holds while the socket is full, the rest is lost. So
- *   each piece has a `cork` of its own, and the first waits until the `cork` around the route's
- *   handler is over.
+ * - Inside a `cork`, `write` cannot tell that the socket is full. So each piece has a `cork` of its
+ *   own, and the first waits until the `cork` around the route's handler is over.
  * - What the socket did not take leaves only with the next write. So `onWritable` always writes:
  *   one byte at first, as the buffer of the server would grow if the socket took less than each
  *   write adds.
  */
 import { NO_BYTES } from '../../../../base/bytes.ts';
-import { MAX_CORKED_BYTES } from '../../../../ports/http.ts';
 import type { Exchange } from '../exchange.ts';
 import { ReaderTimeout } from './reader-timeout.ts';
 
-/**
- * Leaves room for the size of the chunk, and for the status line and the headers that the server
- * adds.
- */
-const PIECE_BYTES = MAX_CORKED_BYTES - 256;
+/** With its framing, a piece fits into the buffer of a `cork`, and so takes one system call. */
+export const STREAM_PIECE_BYTES = (16 << 10) - 256;
 /** A stream with a full socket holds several megabytes. Further streams get only the server's short timeout. */
 export const MAX_SLOW_STREAMS = 128;
 /** Thousands of idle watches send a progress event each second. They share this promise. */
@@ -50,7 +45,7 @@ export class BodyStream {
   #headers = '';
   #rest: Uint8Array = NO_BYTES;
   /** The maximum size of the next piece. */
-  #nextBytes = PIECE_BYTES;
+  #nextBytes = STREAM_PIECE_BYTES;
   #endsWithSingleByte = false;
   /** Nothing may be written until `#resume`. */
   #isBlocked = true;
@@ -92,7 +87,7 @@ export class BodyStream {
   /** Sends the last bytes. A stream has at least one byte. */
   async end(bytes: Uint8Array): Promise<void> {
     // Bytes that are buffered at the end get only the server's short timeout. A separate write reveals such bytes.
-    this.#endsWithSingleByte = this.#timeout !== null || bytes.length > PIECE_BYTES;
+    this.#endsWithSingleByte = this.#timeout !== null || bytes.length > STREAM_PIECE_BYTES;
     await this.send(bytes);
     if (this.#isBlocked && this.#exchange.isOpen) await new Promise<void>((resolve) => (this.#onSent = resolve));
     this.#stopWaiting();
@@ -132,10 +127,9 @@ export class BodyStream {
   readonly #writePiece = (): void => {
     const { context, response } = this.#exchange;
     let maxBytes = this.#nextBytes;
-    this.#nextBytes = PIECE_BYTES;
+    this.#nextBytes = STREAM_PIECE_BYTES;
     if (this.#headers !== '') {
       response.writeHeader('Content-Type', this.#headers);
-      maxBytes = Math.max(1, maxBytes - Buffer.byteLength(this.#headers));
       this.#headers = '';
     }
     const rest = this.#rest;
