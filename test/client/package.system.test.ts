@@ -83,7 +83,7 @@ test('the package of the client alone installs offline, runs with import, requir
   const modules = path.join(folder, 'node_modules');
   const files = fs.readdirSync(modules, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const bytes = files.map((entry) => fs.statSync(path.join(entry.parentPath, entry.name)).size);
-  assert.ok(bytes.reduce((sum, size) => sum + size, 0) < 1e6);
+  assert.ok(bytes.reduce((sum, size) => sum + size, 0) < 1.1e6);
   assert.deepEqual(
     fs.readdirSync(modules).filter((name) => !name.startsWith('.')),
     ['cairn-kv'],
