@@ -25,7 +25,6 @@ const USAGE = `npm run bench [-- OPTION...]
                     for a GET, a range, a PUT and a batch; other rows run only with --only.
                     With --only partitions, that commit is the side with 64 partitions. With
                     --only growing-cluster, three nodes of that commit are a second baseline
-  --other-node FILE the Node.js executable that runs the built-in server in the row node-http-get
   --partitions N    start all nodes with N partitions. By default the nodes choose, but --against and the
                     rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
   --figures NAMES   rows skip figures whose names contain none of these words, where this saves time.
@@ -64,7 +63,6 @@ interface Options {
   readonly keys: number | undefined;
   readonly seconds: number;
   readonly rounds: number;
-  readonly otherNode: string | undefined;
 }
 
 function options(): Options {
@@ -86,7 +84,6 @@ function options(): Options {
         keys: { type: 'string' },
         seconds: { type: 'string' },
         rounds: { type: 'string' },
-        'other-node': { type: 'string' },
         // Scripts for 0.6.0 may pass this flag.
         'fill-gb': { type: 'string' },
         quick: { type: 'boolean', default: false },
@@ -122,7 +119,6 @@ function options(): Options {
       keys: integerOf('--keys', values.keys, 1000, 1e9),
       seconds: integerOf('--seconds', values.seconds, 1, 30) ?? defaultSeconds(values),
       rounds: integerOf('--rounds', values.rounds, 1, 15) ?? (values.quick ? 1 : 3),
-      otherNode: nodeExecutableOf(values['other-node']),
     };
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\n\n${USAGE}\n`);
@@ -148,13 +144,6 @@ function integerOf(flag: string, text: string | undefined, min: number, max: num
   throw new Error(`${flag}: expected an integer from ${min} to ${max}, found "${text}"`);
 }
 
-function nodeExecutableOf(file: string | undefined): string | undefined {
-  if (file === undefined) return undefined;
-  const { status, stdout } = spawnSync(file, ['--print', 'process.execPath'], { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`--other-node: expected an executable of Node.js, found "${file}"`);
-  return stdout.trim();
-}
-
 function hashOf(commit: string): string {
   const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${commit}^{commit}`];
   const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' });
@@ -168,7 +157,7 @@ function say(text: string): void {
 
 /** Calls `save` with the result so far whenever the row reports a figure, and at its end. */
 async function runRow(row: Row, chosen: Options, save: (result: RowResult) => void): Promise<void> {
-  const { quick, rounds, seconds, partitionGigabytes, keys, partitions, against, otherNode } = chosen;
+  const { quick, rounds, seconds, partitionGigabytes, keys, partitions, against } = chosen;
   const folder = path.join(DATA_FOLDER, row.group ?? row.name);
   fs.mkdirSync(folder, { recursive: true });
   const figures: Figure[] = [];
@@ -184,7 +173,7 @@ async function runRow(row: Row, chosen: Options, save: (result: RowResult) => vo
   const start = performance.now();
   try {
     const sizes = { quick, rounds, seconds, partitionGigabytes, keys, partitions };
-    const bench = { ...sizes, against, otherNode, folder, wants, report, say };
+    const bench = { ...sizes, against, folder, wants, report, say };
     for (const figure of await row.run(bench)) report(figure);
     save(result);
   } catch (error) {

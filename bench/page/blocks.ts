@@ -56,8 +56,7 @@ function measuredLine(line: string, oldLine: string): string {
 }
 
 function linesOf(block: string, find: Find): string[] {
-  const nodeVersion = /^http-servers-(\d+)$/.exec(block)?.[1];
-  if (nodeVersion !== undefined) return httpServerLines((name) => find(`${name}-${nodeVersion}`));
+  if (block === 'http-servers') return httpServerLines(find);
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
   if (block === 'results') return [...resultLines(find), ...comparisonLines(find)];

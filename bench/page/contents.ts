@@ -37,7 +37,7 @@ const PAGE_ROWS = [
   'encryption',
 ];
 
-/** The figures of the row `node-http-get`. Their full names end with the major version of Node.js. */
+/** The figures of the row `node-http-get`. */
 export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[] = [
   ['CPU time of a GET', 'node-http-get-uws'],
   ['CPU time of a PUT', 'node-http-put-uws'],

@@ -60,7 +60,6 @@ export async function startCairnCluster(
           ...flags,
         ],
         build,
-        process.execPath,
         setting.launcher?.(),
       ),
     ),

@@ -20,20 +20,19 @@ const SETTLED_POLLS = 10;
 const POLL_MS = 200;
 
 /**
- * `build` is the folder with the dist/ to run, and `executable` is the Node.js that runs it.
+ * `build` is the folder with the dist/ to run.
  * `launcher` is a command that replaces itself with the node, such as `taskset -c 0`.
  */
 export async function startCairn(
   folder: string,
   flags: readonly string[] = [],
   build = root,
-  executable = process.execPath,
   launcher: readonly string[] = [],
 ): Promise<CairnNode> {
   const http = await localPort(4);
   const [management, client, peer] = [http + 1, http + 2, http + 3];
   const start = performance.now();
-  const [command, ...args] = [...launcher, executable];
+  const [command, ...args] = [...launcher, process.execPath];
   const child = new Child('cairn', command, [
     ...args,
     path.join(build, COMMAND),

@@ -65,8 +65,6 @@ export interface Bench {
   readonly partitions?: number | undefined;
   /** The full hash of the commit of `--against`. */
   readonly against?: string | undefined;
-  /** The executable of `--other-node`. */
-  readonly otherNode?: string | undefined;
   /** Whether the run needs the figure with this name. A row may skip the other figures to save time. */
   readonly wants: (figure: string) => boolean;
   /** Prints and saves a figure at once. The figure is kept even if the row fails later. */

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { findUws } from '../../src/platform/http/uws-library.ts';
 import { runCommand, runtimeOf, startCairn } from '../runner/cairn-node.ts';
-import { isInstalled, root, type Child } from '../runner/child.ts';
+import { isInstalled, type Child } from '../runner/child.ts';
 import { preload, userKeyOf } from '../runner/data-set.ts';
 import { sendLoad } from '../runner/http-load.ts';
 import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../runner/row.ts';
@@ -39,9 +39,8 @@ interface Server {
 
 async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boolean): Promise<Server> {
   const folder = fs.mkdtempSync(path.join(bench.folder, `${httpServer}-`));
-  const executable = httpServer === 'node' ? bench.otherNode : undefined;
   const flags = [`--http-server=${httpServer}`];
-  const plain = await startCairn(folder, flags, root, executable);
+  const plain = await startCairn(folder, flags);
   const name = await runtimeOf(plain);
   await preload(plain);
   if (!hasTls) return { ...plain, name };
@@ -51,7 +50,7 @@ async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boo
   await runCommand(plain, 'cert', 'node', 'n1', '--host', '127.0.0.1', '--dir', folder);
   await plain.child.stop('SIGKILL');
   flags.push(`--tls-cert=${folder}/node-n1.crt`, `--tls-key=${folder}/node-n1.key`);
-  const secure = await startCairn(folder, flags, root, executable);
+  const secure = await startCairn(folder, flags);
   // This read waits until the node has applied its log.
   await runCommand(secure, 'get', userKeyOf(0), `--tls-ca=${folder}/ca.crt`);
   return {
@@ -89,9 +88,7 @@ async function measure({ quick, rounds, seconds }: Bench, method: Method, server
 }
 
 async function compareWithUws(bench: Bench, hasTls: boolean): Promise<void> {
-  // The tables of the page compare both servers on one version, so figures of `--other-node` must not get into them.
-  const version = bench.otherNode === undefined ? `-${Number.parseInt(process.versions.node)}` : '';
-  const nameOf = (method: Method): string => `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}${version}`;
+  const nameOf = (method: Method): string => `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}`;
   // The GETs come first, so that the flushes and compactions of the PUTs do not count as their CPU time.
   const methods = (['GET', 'PUT'] as const).filter((method) => bench.wants(nameOf(method)));
   if (methods.length === 0) return;

@@ -83,7 +83,7 @@ const STARTS: Record<SizedStore, (bench: Bench) => Promise<Store>> = {
     fs.writeFileSync(file, '');
     const counter = packageFile('dist/bench/runner/count-collections.js');
     counter.searchParams.set('file', file);
-    const node = await startCairn(folder, [], root, process.execPath, ['env', `NODE_OPTIONS=--import=${counter.href}`]);
+    const node = await startCairn(folder, [], root, ['env', `NODE_OPTIONS=--import=${counter.href}`]);
     return { ...cairnStore([node]), collections: () => fs.statSync(file).size };
   },
   three: async (bench) => cairnStore((await startCairnCluster(bench)).nodes),

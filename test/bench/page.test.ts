@@ -84,7 +84,7 @@ test('each table of the benchmarks page is followed by its release', () => {
 });
 
 test('the table of HTTP servers names both runtimes', () => {
-  const page = published(block('http-servers-24'), [cost('node-http-get-tls-24', [40], [20])]);
+  const page = published(block('http-servers'), [cost('node-http-get-tls', [40], [20])]);
   assert.ok(page.includes('| one node | A | B | ratio |'), page);
   assert.ok(page.includes('| CPU time of a GET, with TLS | 40.0 µs | 20.0 µs | **2.00** |'), page);
 });

@@ -81,5 +81,5 @@ test('a run that has measured only one size does not replace a published line', 
 test('the runtime is read from the log of the node', () => {
   const runtime = (server: string): string | null => runtimeInLogLine(`{"msg":"the HTTP port uses ${server}"}`);
   assert.equal(runtime('node:net of Node.js 26.1.0'), 'Node.js 26.1.0, built-in server');
-  assert.equal(runtime('uWebSockets.js 20.57.0'), `Node.js ${process.versions.node}, uWebSockets.js 20.57.0`);
+  assert.equal(runtime('uWebSockets.js 20.69.0'), `Node.js ${process.versions.node}, uWebSockets.js 20.69.0`);
 });
