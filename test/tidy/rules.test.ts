@@ -8,6 +8,7 @@ import {
   badNames,
   bannedUses,
   deadModules,
+  importsOfBuiltNames,
   strayTopLevel,
   unevenTests,
   unportableUses,
@@ -41,6 +42,13 @@ function withFile(file: string, source: string): SourceTree {
 test('a clean tree breaks no rule', () => {
   for (const rule of [arrowViolations, importCycles, deadModules, bannedUses, badNames, unevenTests])
     assert.deepEqual(rule(clean), [], rule.name);
+});
+
+test('an import that ends in .js is found, unless it names generated code', () => {
+  const source = `import './bytes.js';\nimport './bytes.ts';\nimport './generated/wire.js';`;
+  assert.deepEqual(importsOfBuiltNames(withFile('src/base/x.ts', source)), [
+    'src/base/x.ts:1 imports ./bytes.js: name the source, src/base/bytes.ts',
+  ]);
 });
 
 const ARROWS: readonly (readonly [string, string, string])[] = [

@@ -113,6 +113,13 @@ function arrowViolation({ from, target, kind, isTypeOnly }: Import): string | nu
   return importer === 'streams/mirror' && CLIENT_CONNECTION.test(target) ? null : `${importer} may not use the client`;
 }
 
+/** The compiler and the build accept `./x.js` for `./x.ts`, but Node.js does not when a test imports the source. */
+export function importsOfBuiltNames(tree: SourceTree): string[] {
+  return importsOf(tree)
+    .filter(({ kind, specifier, target }) => kind === 'import' && target !== null && specifier.endsWith('.js'))
+    .map(({ from, line, specifier, target }) => `${from}:${line} imports ${specifier}: name the source, ${target}`);
+}
+
 function rankOf(layer: string): number {
   return LAYERS.findIndex((row) => row.includes(layer));
 }

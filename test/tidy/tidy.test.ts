@@ -9,6 +9,7 @@ import {
   badNames,
   bannedUses,
   deadModules,
+  importsOfBuiltNames,
   strayTopLevel,
   unevenTests,
   unportableUses,
@@ -26,6 +27,10 @@ test('the tidy rules read the sources of the project', () => {
 
 test('every import points downward', () => {
   assert.deepEqual(arrowViolations(tree), []);
+});
+
+test('every import names the source of its module', () => {
+  assert.deepEqual(importsOfBuiltNames(tree), []);
 });
 
 test('no module imports itself through other modules', () => {
