@@ -201,8 +201,9 @@ test('the test rule finds focused and skipped tests', () => {
     assert.equal(unevenTests(withFile('test/x.test.ts', `test.${mark}('x', () => {});`)).length, 1);
 });
 
-test('the top-level rule finds a stray file', () => {
-  assert.equal(strayTopLevel(['package.json', 'src', '.ci', 'notes.txt']).length, 1);
+test('the top-level rule finds a stray file, unless git ignores it', () => {
+  const entries = ['package.json', 'src', '.ci', 'notes.txt', 'data', 'cairn-kv-1.0.0.tgz'];
+  assert.deepEqual(strayTopLevel(entries, '/data/\n*.tgz\n'), ['notes.txt does not belong into the top folder']);
 });
 
 test('the citation rule finds names that are not listed, and rules without a test', () => {

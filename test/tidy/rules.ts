@@ -278,13 +278,14 @@ const TOP_LEVEL = new Set(
     'SECURITY.md compose.yaml bin src workers sim proto bench test deploy docs scripts'
   ).split(' '),
 );
-const UNTRACKED = new Set(['node_modules', 'dist', 'data']);
 
-/** Entries of the top folder that do not belong there. */
-export function strayTopLevel(entries: readonly string[]): string[] {
+/** Entries of the top folder that do not belong there. `gitignore` names what documented commands leave behind. */
+export function strayTopLevel(entries: readonly string[], gitignore: string): string[] {
+  const ignored = gitignore.split('\n').map((line) => line.replaceAll(/^\/|\/$/g, ''));
   return entries
     .map((entry) => path.posix.basename(entry))
-    .filter((entry) => !entry.startsWith('.') && !TOP_LEVEL.has(entry) && !UNTRACKED.has(entry))
+    .filter((entry) => !entry.startsWith('.') && !TOP_LEVEL.has(entry))
+    .filter((entry) => !ignored.some((pattern) => path.posix.matchesGlob(entry, pattern)))
     .map((entry) => `${entry} does not belong into the top folder`);
 }
 

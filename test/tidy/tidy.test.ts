@@ -62,7 +62,8 @@ test('no test is focused, skipped or left to do', () => {
 });
 
 test('the top folder holds only what belongs there', () => {
-  assert.deepEqual(strayTopLevel(fs.readdirSync(root)), []);
+  const gitignore = fs.readFileSync(path.join(root, '.gitignore'), 'utf8');
+  assert.deepEqual(strayTopLevel(fs.readdirSync(root), gitignore), []);
 });
 
 test('comments cite rules that src/RULES.md lists, and each rule has a test', () => {
