@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 export const SHARD_COUNT = 4;
 
 /** This byte of the hash gives shards of similar size, and leaves room in shard 1 for the install tests. */
-const HASH_BYTE = 11;
+const HASH_BYTE = 21;
 
 /** The beginnings of paths below test/. */
 export const IN_EVERY_SHARD = [
