@@ -62,7 +62,7 @@ function problemOf(bug, finder) {
 
 /** Runs a finder in a process of its own. A process that hangs or reports no test has neither passed nor failed. */
 function run({ file, title }, bug) {
-  const flags = ['--import=./scripts/light-node-test.mjs', '--test-reporter=tap'];
+  const flags = ['--import=./scripts/compile-cache.mjs', '--test-reporter=tap'];
   if (title !== null) flags.push(`--test-name-pattern=${title.replaceAll(/[^\w ]/g, '\\$&')}`);
   if (bug !== null) {
     // The hooks of other tests in the file may remove all bugs, so the bug is planted again before each test.

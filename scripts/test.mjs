@@ -49,7 +49,7 @@ if (files.every((file) => suiteOf(file) === 'quick')) delete process.env.NODE_EX
 const runner = spawn(
   process.execPath,
   [
-    '--import=./scripts/light-node-test.mjs',
+    '--import=./scripts/compile-cache.mjs',
     ...reporters.flatMap((reporter) => [`--test-reporter=${reporter}`, '--test-reporter-destination=stdout']),
     '--test',
     `--test-concurrency=${concurrency}`,
