@@ -64,6 +64,13 @@ const CONTAINERS: Readonly<Record<string, readonly object[]>> = {
   address: [{ city: 'Oslo' }, { city: 'Rome' }, {}, [{ city: 'Oslo' }, { city: 'Rome' }]],
   [NUMERAL_BEFORE_ARRAY]: [[1, 2], [3]],
 };
+/** Patterns with and without a prefix that an index can use. The key of a time need not begin like its text. */
+const PATTERNS: Readonly<Record<string, readonly string[]>> = {
+  status: ['^op', '^pa.*d', '^voids?', '^o|d', `^${LONG_TEXTS[0]}`],
+  'address.city': ['^Os', '^År', '(?i)^rome'],
+  at: ['^2027-01-09', '^2027-01-1', '^2027-01-08T', '^2027-01-09 ', '^2027-01-09T10:00:00Z'],
+};
+const LETTER_PATTERNS = ['^p', '^q$', '^x', '^yy?'];
 const CONTAINER_SHARE = 0.15;
 const PATHS = [...Object.keys(OPERANDS), 'at', 'at'];
 
@@ -95,7 +102,14 @@ const MEMBERS: Readonly<Record<string, readonly [readonly string[], readonly str
   ],
   items: [
     ['[{"sku":"p","sizes":[1,2]}]', '[{"sku":"q","sizes":[3]},{"sku":"p"}]', '[{"sku":"r"},{"sku":"q","sizes":[1]}]'],
-    ['[]', '["p"]', '{"0":{"sku":"q","sizes":2}}', '[{"0":{"sku":"r"},"sku":"p"}]', '[{"sku":["r","p"]},{}]'],
+    [
+      '[]',
+      '["p"]',
+      '[[],{"sku":"q"}]',
+      '{"0":{"sku":"q","sizes":2}}',
+      '[{"0":{"sku":"r"},"sku":"p"}]',
+      '[{"sku":["r","p"]},{}]',
+    ],
   ],
 };
 const NO_OBJECTS = ['"open"', '3', 'null', '[]', '[{"status":"open","total":2}]'];
@@ -108,6 +122,7 @@ const FIELDS = [
   ['items.0.sku'],
   ['items.0.sku', 'at'],
   ['items.sku[]'],
+  ['items.sku[]', 'total'],
   [`${NUMERAL_BEFORE_ARRAY}[]`],
   ['status'],
   ['total'],
@@ -203,11 +218,21 @@ function unionFor(prng: Prng, index: IndexDefinitionJson, others: readonly Index
 /** Fixes the first fields, and has a range or an order on the next ones. */
 function selectionFor(prng: Prng, { prefix, fields }: IndexDefinitionJson): Selection {
   const paths = fields.map((field) => field.replace('[]', '').replace(/^\//, '').replace('/', '.'));
-  const arrayField = fields.findIndex((field) => field.endsWith('[]'));
-  const fixed = prng.between(arrayField + 1, paths.length);
-  const conditions: Filter[] = paths.slice(0, fixed).map((path) => ({ [path]: anyEquality(prng, path) }));
+  const conditionOn = (field: number, operators: FilterOperators): Filter => {
+    const path = paths[field]!;
+    if (!fields[field]!.endsWith('[]') || prng.chance(0.5)) return { [path]: operators };
+    if (path === 'items.sku') return { items: { $elemMatch: { sku: operators } } };
+    return path === 'address.city'
+      ? { address: { $elemMatch: { city: operators } } }
+      : { [path]: { $elemMatch: operators } };
+  };
+  const fixed = prng.between(0, paths.length);
+  const conditions = paths.slice(0, fixed).map((path, field) => conditionOn(field, anyEquality(prng, path)));
   const next = paths[fixed];
-  if (next !== undefined && prng.chance(0.6)) conditions.push({ [next]: anyRange(prng, next) });
+  if (next !== undefined && (fields[0] === `${next}[]` || prng.chance(0.6)))
+    conditions.push(
+      conditionOn(fixed, prng.pick([anyRange, anyRange, anyRange, anyPattern, anyExclusion])(prng, next)),
+    );
   if (prng.chance(0.3)) conditions.push(anyFilter(prng));
   const sign = prng.pick(['', '-']);
   return {
@@ -244,11 +269,20 @@ function anyRange(prng: Prng, path: string): FilterOperators {
   return prng.pick([above, below, { ...above, ...below }]);
 }
 
+function anyPattern(prng: Prng, path: string): FilterOperators {
+  return { $regex: prng.pick(PATTERNS[path] ?? LETTER_PATTERNS) };
+}
+
+function anyExclusion(prng: Prng, path: string): FilterOperators {
+  return prng.chance(0.5)
+    ? { $ne: anyOperand(prng, path) }
+    : { $nin: [anyOperand(prng, path), anyOperand(prng, path)] };
+}
+
 function anyOther(prng: Prng, path: string): FilterOperators {
-  const operand = anyOperand(prng, path);
   return prng.pick<FilterOperators>([
-    { $ne: operand },
-    { $nin: [operand] },
+    anyExclusion(prng, path),
+    anyPattern(prng, path),
     { $exists: prng.chance(0.5) },
     { $size: 2 },
     { $regex: '^[oOx]' },

@@ -128,6 +128,10 @@ export class Querying {
     const by = plans[0] === null ? 'a scan' : 'an index';
     reached.count(`${question.kind === 'query' ? 'queries' : 'aggregates'} answered by ${by}`);
     if (question.request.at !== undefined && plans[0] !== null) reached.count('answers of an index about the past');
+    const filter = JSON.stringify(question.request.filter ?? {});
+    for (const operator of ['$elemMatch', '$regex', '$ne']) {
+      if (plans[0] !== null && filter.includes(operator)) reached.count(`answers of an index for ${operator}`);
+    }
     if (new Set(plans).size > 1) reached.count('cursors that went on with another plan');
   }
 }

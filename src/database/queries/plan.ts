@@ -20,6 +20,8 @@ import type { Order, Rank, RankView } from './rank.ts';
 export interface IndexPlan {
   readonly name: string;
   readonly id: number;
+  /** That of the access path. A node below cluster version 22 sends none, and means 0. */
+  readonly choice?: number;
   /** Present if the plan reads an index for each branch of an `$or`. `name` and `id` are then the first index's. */
   readonly union?: UnionPlan;
 }

@@ -77,6 +77,22 @@ test('the rows of times have the stored format, and a text index keeps the text'
   ]);
 });
 
+test('a marker row stands for an array within an element, and for no elements after the first field', () => {
+  const markersOf = (fields: string[], text: string, ordersTimes = true): string[] =>
+    rowsOf(fields, text, 'k', ordersTimes)
+      .map((row) => row.slice(-4, -2))
+      .filter((tag) => ['50', '60', '61'].includes(tag));
+  assert.deepEqual(markersOf(['a.b[]'], '{"a":[{"b":true},{"b":false}]}'), []);
+  assert.deepEqual(markersOf(['a.b[]'], '{"a":{"b":[true,false]}}'), []);
+  assert.deepEqual(markersOf(['a.b[]'], '{"a":[{"b":[true,false]}]}'), ['60']);
+  assert.deepEqual(markersOf(['a.b[]'], '{"a":[{"b":[true,false]}]}', false), []);
+  assert.deepEqual(markersOf(['a.b.c[]'], '{"a":[{"b":[{"c":true},{"c":false}]}]}'), ['61']);
+  assert.deepEqual(markersOf(['a.b.c[]'], '{"a":[{"b":[],"b":{"c":true}},{"b":{"c":false}}]}'), []);
+  assert.deepEqual(markersOf(['n', 'a[]'], '{"a":[]}'), ['50']);
+  assert.deepEqual(markersOf(['n', 'a[]'], '{"a":[]}', false), []);
+  assert.deepEqual(markersOf(['a[]', 'n'], '{"a":[]}'), []);
+});
+
 test('a numeral selects an element, except in a text index', () => {
   const value = '{"l":[{"a":1}]}';
   assert.deepEqual(rowsOf(['l.0.a'], value, 'k', true), [regular(ONE)]);

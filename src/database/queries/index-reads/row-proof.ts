@@ -6,29 +6,12 @@
 // then builds each rank from a row alone. The caller must know that the row belongs to the version of the value that the
 // query reads, because an index may also have rows of other versions (rule rows-are-hints).
 
-import {
-  conjuncts,
-  isContainer,
-  operandsOf,
-  operandText,
-  operandTime,
-  type FilterNode,
-  type Operand,
-} from '../../../encoding/json/filter/filter.ts';
-import {
-  MAX_ORDER_KEY_BYTES,
-  MAX_ORDERED_LENGTH,
-  MIN_CUT_KEY_BYTES,
-  isCut,
-  orderKeyEnd,
-} from '../../../encoding/json/filter/order-key.ts';
-import { respelledInUtc } from '../../../encoding/json/filter/foreign-time.ts';
-import type { Path } from '../../../encoding/json/filter/path.ts';
+import { conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.ts';
+import { MAX_ORDER_KEY_BYTES, MIN_CUT_KEY_BYTES, isCut, orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
+import type { Index } from '../../commands/index-rows.ts';
 import type { AccessPath } from '../planner/access-path.ts';
+import { isDecidedByKey } from '../planner/restrictions.ts';
 import { RankView } from '../rank.ts';
-
-/** A character has at most 3 bytes. So no other value has the order key of an operand with a shorter text. */
-const MAX_EXACT_CHARACTERS = MAX_ORDERED_LENGTH / 3;
 
 /** Scratch, valid until the next call of `rankOf`. */
 const rank = new RankView();
@@ -40,7 +23,7 @@ export function rowsProve(
   filter: FilterNode,
 ): boolean {
   if (index.arrayField >= 0 || orderFields.includes(-1)) return false;
-  return conjuncts(filter).every((condition) => isDecidedBy(index.paths, condition));
+  return conjuncts(filter).every((condition) => isDecidedBy(index, condition));
 }
 
 /**
@@ -76,31 +59,9 @@ export function rankOf(path: AccessPath, row: Uint8Array, start: number, end: nu
   return rank;
 }
 
-/** `"$exists":false` is not among these, as a missing field has the order key of null. */
-function isDecidedBy(fields: readonly Path[], condition: FilterNode): boolean {
-  switch (condition.op) {
-    case '$gt':
-    case '$gte':
-    case '$lt':
-    case '$lte':
-      // A foreign bound has one place among times, and another among other strings.
-      if (typeof condition.operand === 'string' && respelledInUtc(condition.operand) !== null) return false;
-      return isAmong(fields, condition.path) && isExact(condition.operand);
-    case '$eq':
-    case '$in':
-      // The other spellings of a time have the same order key.
-      return (
-        isAmong(fields, condition.path) && operandsOf(condition).every((each) => isExact(each) && !operandTime(each))
-      );
-    default:
-      return false;
-  }
-}
-
-function isAmong(fields: readonly Path[], { canonical }: Path): boolean {
-  return fields.some((field) => field.canonical === canonical);
-}
-
-function isExact(operand: Operand): boolean {
-  return !isContainer(operand) && operandText(operand).length < MAX_EXACT_CHARACTERS;
+function isDecidedBy({ paths, ordersTimes }: Index, condition: FilterNode): boolean {
+  const tested = condition.op === '$not' ? condition.child : condition;
+  // The access path of a text index uses neither negations nor patterns.
+  if (!('path' in tested) || (!ordersTimes && (condition.op === '$not' || condition.op === '$regex'))) return false;
+  return paths.some(({ canonical }) => canonical === tested.path.canonical) && isDecidedByKey(condition);
 }

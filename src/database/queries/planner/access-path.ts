@@ -1,5 +1,5 @@
 // An access path describes how one query uses one index: which ranges of rows are read, in which direction,
-// and for which rows the value is fetched. It depends only on the definition, the request and the order, so
+// and for which rows the value is fetched. It depends only on the definition, the request and the plan, so
 // every node derives the same access path.
 //
 // Values with times in another spelling than the plain one have displaced rows, which a query reads beside the regular
@@ -8,22 +8,16 @@
 import { copyBytes, equalRanges } from '../../../base/bytes.ts';
 import { isSpelledRow, MAX_INDEXED_KEY_BYTES, SPELLING_BYTES, type Index } from '../../commands/index-rows.ts';
 import { conjuncts } from '../../../encoding/json/filter/filter.ts';
-import { orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
+import { NULL_KEY, orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
 import type { Path, PathStep } from '../../../encoding/json/filter/path.ts';
 import { PLAIN_SPELLING } from '../../../encoding/json/filter/time.ts';
 import { arrayIndex } from '../../../encoding/json/pointer.ts';
 import type { AnyRequest } from '../../../encoding/json/query/request.ts';
 import { DISPLACED_ROW, INDEX_HEADER_BYTES, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.ts';
 import type { Order } from '../rank.ts';
-import {
-  allowedBy,
-  allows,
-  behind,
-  endOfGap,
-  restrictionsOf,
-  type AllowedKeys,
-  type Restriction,
-} from './allowed-keys.ts';
+import { allows, behind, endOfGap, type AllowedKeys } from './allowed-keys.ts';
+import { elementChoices } from './element-choices.ts';
+import { allowedBy, restrictionsOf, type Restriction } from './restrictions.ts';
 
 /** A range can cost a seek in any partition. A longer `$in` is one range, with a subrange for each value. */
 export const MAX_RANGES = 16;
@@ -88,6 +82,8 @@ export type Ordering = 'whole' | 'partial' | 'none';
 
 export class AccessPath {
   readonly index: Index;
+  /** Which of the `elementChoices` restricts the `[]` field. */
+  readonly choice: number;
   readonly order: Order;
   /** For each path of the order, its field in the index or -1. A `[]` field cannot provide an order. */
   readonly orderFields: readonly number[];
@@ -113,14 +109,26 @@ export class AccessPath {
   readonly #readsSpelled: boolean;
   /** The section of the spelled row that was looked at last. */
   #spelled: Section | null = null;
+  readonly #choiceCount: number;
   readonly #isSorted: boolean;
   readonly #prefix: Uint8Array;
   /** This many leading fields have equalities. */
   readonly #equalFields: number;
 
+  /** All ways to read the index, of which there is at least one. Either all of them have a `misfit`, or none has. */
+  static all(index: Index, wanted: Wanted): AccessPath[] {
+    const paths = [new AccessPath(index, wanted)];
+    while (paths.length < paths[0]!.#choiceCount) paths.push(new AccessPath(index, wanted, paths.length));
+    return paths;
+  }
+
   /** The prefix of the query must begin with that of the index. */
-  constructor(index: Index, { prefix, restrictions, conditions, order }: Wanted) {
-    const used = index.paths.map((path, field) => restrictionsFor(restrictions, path, field === index.arrayField));
+  constructor(index: Index, { prefix, restrictions, conditions, order }: Wanted, choice = 0) {
+    const used = index.paths.map(({ canonical }) => restrictions.filter(({ path }) => path.canonical === canonical));
+    const choices = index.arrayField < 0 ? [] : elementChoices(used[index.arrayField]!, index.ordersTimes);
+    if (index.arrayField >= 0) used[index.arrayField] = choices.slice(choice, choice + 1);
+    this.choice = choice;
+    this.#choiceCount = choices.length;
     this.#used = used;
     this.#regular = sectionOf(index.regularStart, used, () => PLAIN_SPELLING);
     const { allowed } = this.#regular;
@@ -129,7 +137,7 @@ export class AccessPath {
     const mayBeDisplaced = mayHaveDisplaced(index, used);
     this.#readsSpelled =
       mayBeDisplaced &&
-      used.some((each, field) => allowed[field]?.points === null && each.some(({ textBound }) => textBound));
+      used.some((each, field) => allowed[field]?.points === null && each.some(({ textBounds }) => textBounds));
     if (this.#readsSpelled) ranges.push(spelledRange(index));
     else if (mayBeDisplaced) {
       this.#displaced = { ...this.#regular, header: index.displacedStart };
@@ -153,23 +161,25 @@ export class AccessPath {
     this.ordering = ofSubranges === 'none' ? orderingOf(this, isConstant) : ofSubranges;
     if (this.isBackward) ranges.reverse();
     this.ranges = [irregularRange(index, prefix), ...ranges];
-    this.skipsRows = allowed.some((keys, field) => keys !== null && field >= fixed + (keys.points === null ? 1 : 0));
+    this.skipsRows = allowed.some((keys, field) => keys !== null && field >= fixed + (isOneInterval(keys) ? 1 : 0));
     const isNarrowed = fixed === allowed.length && prefix.length <= MAX_INDEXED_KEY_BYTES;
     this.meetsOtherKeys = prefix.length > index.prefix.length && !isNarrowed;
     const checksLaterFields = allowed.some((keys, field) => keys !== null && field > equalFields);
-    this.isTight = !checksLaterFields && used.reduce((sum, each) => sum + each.length, 0) === conditions;
+    this.isTight = !checksLaterFields && used.flat().filter(({ isPartial }) => !isPartial).length === conditions;
   }
 
   /** Why the index is of no use, or null. */
   get misfit(): string | null {
-    const { paths, arrayField, definition } = this.index;
-    if (arrayField >= 0 && this.allowed[arrayField] === null) {
+    const { paths, arrayField, definition, ordersTimes } = this.index;
+    const hasAllValues = ordersTimes && arrayField > 0;
+    if (arrayField >= 0 && this.allowed[arrayField] === null && !hasAllValues) {
       const name = JSON.stringify(paths[arrayField]!.text);
-      return `it has a row for each element of ${name}, so the filter must test ${name} with $eq, $in or $all`;
+      const tests = ordersTimes ? 'an equality, a range or a prefix' : '$eq, $in or $all';
+      return `it has a row for each element of ${name}, so the filter must test ${name} with ${tests}`;
     }
     if (this.allowed[0] !== null || (this.#isSorted && this.ordering !== 'none')) return null;
     const first = JSON.stringify(definition.fields[0]);
-    const reason = `the filter has no equality or range on its first field ${first} outside of $or`;
+    const reason = `the filter has no equality, range or prefix on its first field ${first} outside of $or`;
     return this.#isSorted ? `${reason}, and the sort does not begin with that field` : reason;
   }
 
@@ -261,10 +271,8 @@ export function joined(parts: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** The conditions on a `[]` field may hold for different elements, so only the narrowest condition is used. */
-function restrictionsFor(restrictions: readonly Restriction[], { canonical }: Path, isArray: boolean): Restriction[] {
-  const own = restrictions.filter(({ path, isEquality }) => path.canonical === canonical && (isEquality || !isArray));
-  return isArray ? own.sort((a, b) => a.keys.points!.length - b.keys.points!.length).slice(0, 1) : own;
+function isOneInterval({ edges, points }: AllowedKeys): boolean {
+  return points === null && edges.length <= 2;
 }
 
 /** Each combination of the leading equalities gets a range. The next field narrows each range. */
@@ -292,8 +300,10 @@ function rangeOf({ header, allowed }: Section, prefix: Uint8Array, combination: 
   const head = joined([header, ...combination]);
   const constants = [...combination, ...later];
   const indexPrefix = filteredPrefix(header, combination, fixed === allowed.length ? head : undefined);
-  if (next !== null)
-    return { start: joined([head, next.start]), end: joined([head, next.end]), head, fixed, indexPrefix, constants };
+  if (next !== null) {
+    const [start, end] = [next.edges[0], next.edges.at(-1)].map((edge) => joined([head, edge ?? NULL_KEY]));
+    return { start: start!, end: end!, head, fixed, indexPrefix, constants };
+  }
   const start = later.length === 0 ? withKey(head, prefix) : head;
   return { start, end: behind(start), head, fixed, indexPrefix, constants };
 }

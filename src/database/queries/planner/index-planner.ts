@@ -65,7 +65,8 @@ export class IndexPlanner implements Planner {
     const hasAll = planning.groups.length === planning.partitions.length;
     const choice = await this.#chooseOrRefuse(hasAll ? planning : { ...planning, unreadable: new Set(building) });
     const suggestedIndex = await this.suggest(planning);
-    const warnings = await irregularWarnings(this.#fittingPaths(planning, choice), this.#sampleOf(planning));
+    const fitting = this.#fittingPaths(planning, choice).filter((path) => path.choice === 0);
+    const warnings = await irregularWarnings(fitting, this.#sampleOf(planning));
     return {
       plan: this.#planToRead(choice, planning),
       rejected: Array.from(choice.rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
@@ -93,7 +94,7 @@ export class IndexPlanner implements Planner {
     const chosen = new Set(choice === null ? [] : pathsOf(choice).map(({ index }) => index));
     return this.#indexesFor(planning)
       .filter(({ prefix }) => startsWith(wanted.prefix, prefix))
-      .map((index) => new AccessPath(index, wanted))
+      .flatMap((index) => AccessPath.all(index, wanted))
       .filter(({ misfit, index }) => misfit === null || chosen.has(index));
   }
 
@@ -135,9 +136,9 @@ export class IndexPlanner implements Planner {
     const wanted = wantedBy(planning);
     for (const index of known) {
       if (!startsWith(wanted.prefix, index.prefix) && !startsWith(index.prefix, wanted.prefix)) continue;
-      const path = accessOrReason(index, wanted, demand);
-      if (typeof path === 'string') rejected.set(index, () => path);
-      else if (await this.#isReady(index, planning)) paths.push(path);
+      const own = accessOrReason(index, wanted, demand);
+      if (typeof own === 'string') rejected.set(index, () => own);
+      else if (await this.#isReady(index, planning)) paths.push(...own);
       else rejected.set(index, () => `it is not ready in all partitions at revision ${planning.revision}`);
     }
     if (demand !== false && mayUseUnion(planning)) {
@@ -154,7 +155,7 @@ export class IndexPlanner implements Planner {
     if (ideal !== undefined) {
       const reason = (): string =>
         `index "${ideal.index.name}" provides the sort order, and reads only keys that match`;
-      for (const path of paths) if (path !== ideal) rejected.set(path.index, reason);
+      for (const path of paths) if (path.index !== ideal.index) rejected.set(path.index, reason);
       return { path: ideal, rejected };
     }
     const sample = this.#sampleOf(planning);
@@ -201,12 +202,12 @@ function wantedBy({ request, order }: Planning): Wanted {
   return wantedOf(Buffer.from(request.prefix), request, order);
 }
 
-function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath | string {
+function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath[] | string {
   if (demand === false) return 'the request demands a scan';
   if (typeof demand === 'string' && demand !== index.name) return `the request demands index "${demand}"`;
   if (!startsWith(wanted.prefix, index.prefix)) return hasOtherKeys(index);
-  const path = new AccessPath(index, wanted);
-  return path.misfit ?? path;
+  const paths = AccessPath.all(index, wanted);
+  return paths[0]!.misfit ?? paths;
 }
 
 function hasOtherKeys({ definition }: Index): string {
@@ -230,11 +231,13 @@ function pathsOf({ path, union }: PricedPlan | Choice): readonly AccessPath[] {
 class LocalIndexPlan implements IndexPlan {
   readonly name: string;
   readonly id: number;
+  readonly choice: number;
   readonly #path: AccessPath;
 
   constructor(path: AccessPath) {
     this.name = path.index.name;
     this.id = path.index.id;
+    this.choice = path.choice;
     this.#path = path;
   }
 
@@ -250,7 +253,7 @@ function planOf({ path, union }: Choice, { order }: Planning): Plan {
 }
 
 function unionPlanOf({ conjunct, paths }: Union): Plan {
-  const indexes = paths.map(({ index: { name, id } }) => ({ name, id }));
+  const indexes = paths.map(({ index: { name, id }, choice }) => ({ name, id, choice }));
   return {
     index: { ...indexes[0]!, union: { conjunct, indexes } },
     order: paths[0]!.order,

@@ -8,7 +8,7 @@ import type { QueryRequest } from '../../../encoding/json/query/request.ts';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.ts';
 import { rowsProve } from '../index-reads/row-proof.ts';
 import { agreesWith, joined } from './access-path.ts';
-import { restrictionsOf, type Restriction } from './allowed-keys.ts';
+import { isExclusion, restrictionsOf, type Restriction } from './restrictions.ts';
 
 export interface PointPlan {
   readonly request: QueryRequest;
@@ -31,7 +31,7 @@ export function pointPlanOf(request: QueryRequest, range: KeyRange, known: reado
     (index) =>
       (typeof demand !== 'string' || demand === index.name) &&
       startsWith(range.startKey, index.prefix) &&
-      restrictions.some(({ path }) => path.canonical === index.paths[0]!.canonical) &&
+      restrictions.some((each) => each.path.canonical === index.paths[0]!.canonical && !isExclusion(each)) &&
       agreesWith(index, request),
   );
   if (usable.length !== 1) return null;
@@ -54,8 +54,8 @@ function headOf({ regularStart, paths }: Index, restrictions: readonly Restricti
   for (const { canonical } of paths) {
     const own = restrictions.filter(({ path }) => path.canonical === canonical);
     if (own.length !== 1) return null;
-    const { isEquality, mayBeDisplaced, keys } = own[0]!;
-    if (!isEquality || mayBeDisplaced || keys.points?.length !== 1) return null;
+    const { kind, mayBeDisplaced, keys } = own[0]!;
+    if (kind !== 'equality' || mayBeDisplaced || keys.points?.length !== 1) return null;
     parts.push(keys.points[0]!);
   }
   return joined(parts);

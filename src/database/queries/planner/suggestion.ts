@@ -105,17 +105,19 @@ async function arrayPaths(
   }
   const sampled = paths.filter(({ arrays, others }) => arrays > MAX_IRREGULAR_SHARE * (arrays + others));
   // Only an array can equal two values, as `$all` asks.
-  const equal = restrictions.filter(({ isEquality, keys }) => isEquality && keys.points!.length === 1);
+  const equal = restrictions.filter(({ kind, keys }) => kind === 'equality' && keys.points!.length === 1);
   const repeated = equal.filter(
     ({ path }, i) => equal.findIndex((other) => other.path.canonical === path.canonical) < i,
   );
-  return new Set([...sampled, ...repeated].map(({ path }) => path.canonical));
+  const elements = restrictions.filter(({ within }) => within !== undefined);
+  return new Set([...sampled, ...repeated, ...elements].map(({ path }) => path.canonical));
 }
 
 /** Lists of fields, the most promising first. */
 function proposals({ restrictions, order }: Wanted, arrays: ReadonlySet<string>): string[][] {
   const isPlain = ({ canonical, text }: Path): boolean => !arrays.has(canonical) && !text.endsWith(ARRAY_SUFFIX);
-  const element = restrictions.find(({ path, isEquality }) => isEquality && arrays.has(path.canonical))?.path;
+  const onArrays = restrictions.filter(({ path, kind }) => kind !== 'negation' && arrays.has(path.canonical));
+  const element = (onArrays.find(({ kind }) => kind === 'equality') ?? onArrays[0])?.path;
   const usable = restrictions.filter(({ path }) => isPlain(path) || path === element);
   const equal = usable
     .filter(({ keys }) => keys.points !== null)

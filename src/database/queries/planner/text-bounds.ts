@@ -5,9 +5,15 @@
 import { compareBytes } from '../../../base/bytes.ts';
 import { operandKey, STRING_KEYS } from '../../../encoding/json/filter/order-key.ts';
 import { bytesOfString } from '../../../encoding/json/filter/strings.ts';
-import { partsOfSpelling, SECONDS_BYTES } from '../../../encoding/json/filter/time.ts';
+import {
+  EARLIEST_SPELLING,
+  LATEST_SPELLING,
+  partsOfSpelling,
+  SECONDS_BYTES,
+} from '../../../encoding/json/filter/time.ts';
 
 const EARLIEST = '0000-01-01T00:00:00';
+const UP_TO_SECONDS = /^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d$/;
 const FIRST_SECOND = Date.parse(`${EARLIEST}Z`) / 1000;
 const LAST_SECOND = Date.parse('9999-12-31T23:59:59Z') / 1000;
 
@@ -20,6 +26,22 @@ export interface TextBound {
 /** False if the texts and the ordered texts of all times lie on the same side of this bound. */
 export function dividesTimes(bound: string): boolean {
   return /^[/-:]/.test(bound);
+}
+
+/** The bounds between which a time with this prefix lies, up to the second. Null if no time has the prefix. */
+export function boundsOfPrefix(prefix: string): [TextBound, TextBound] | null {
+  const text = prefix.slice(0, SECONDS_BYTES);
+  if (!UP_TO_SECONDS.test(text + EARLIEST.slice(text.length))) return null;
+  const next = text.slice(0, -1) + String.fromCharCode(text.charCodeAt(text.length - 1) + 1);
+  return [
+    { text, isLower: true },
+    { text: next, isLower: false },
+  ];
+}
+
+/** Returns the order key from which, or below which, the times of any spelling can meet the bound. */
+export function outermostEdge(bound: TextBound): Uint8Array {
+  return edgeOfSpelling(bound, bound.isLower ? EARLIEST_SPELLING : LATEST_SPELLING).key;
 }
 
 /**

@@ -5,10 +5,10 @@ import { conjuncts } from '../../../encoding/json/filter/filter.ts';
 import type { Index } from '../../commands/index-rows.ts';
 import type { Planning } from '../plan.ts';
 import { AccessPath, wantedOf } from './access-path.ts';
-import { restrictionsOf } from './allowed-keys.ts';
 import type { Union } from './costs.ts';
 import { contestOf, idealPath, rankPlans } from './estimates.ts';
 import { branchesOf, type OrBranch } from './or-branches.ts';
+import { restrictionsOf } from './restrictions.ts';
 import type { Sample } from './sample.ts';
 
 /** Each branch is planned separately, and costs seeks in every partition. */
@@ -52,7 +52,7 @@ function usablePaths(indexes: readonly Index[], { own, filter }: OrBranch, { req
   const wanted = wantedOf(Buffer.from(request.prefix), { ...request, filter }, order ?? []);
   return indexes
     .filter(({ paths }) => paths.some(({ canonical }) => restricted.has(canonical)))
-    .map((index) => new AccessPath(index, wanted))
+    .flatMap((index) => AccessPath.all(index, wanted))
     .filter(({ misfit, allowed }) => misfit === null && allowed[0] !== null);
 }
 

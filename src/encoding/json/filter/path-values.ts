@@ -24,6 +24,7 @@ export class PathValues {
   #arrays: Int32Array = new Int32Array(ARRAY_FIELDS);
   #firstMissing = NOWHERE;
   #firstArrayOnWay = NOWHERE;
+  #secondArrayOnWay = NOWHERE;
   #firstGap = NOWHERE;
 
   /**
@@ -41,6 +42,11 @@ export class PathValues {
 
   get hasArrayOnWay(): boolean {
     return this.#firstArrayOnWay !== NOWHERE;
+  }
+
+  /** Whether the path passes through an array within another array. */
+  get hasInnerArrayOnWay(): boolean {
+    return this.#secondArrayOnWay !== NOWHERE;
   }
 
   get endsInArray(): boolean {
@@ -87,7 +93,7 @@ export class PathValues {
   reset(bytes: Uint8Array): void {
     this.bytes = bytes;
     this.count = this.arrayCount = 0;
-    this.#firstMissing = this.#firstArrayOnWay = this.#firstGap = NOWHERE;
+    this.#firstMissing = this.#firstArrayOnWay = this.#secondArrayOnWay = this.#firstGap = NOWHERE;
   }
 
   addValue(start: number, end: number): void {
@@ -114,6 +120,7 @@ export class PathValues {
 
   noteArrayOnWay(offset: number): void {
     if (this.#firstArrayOnWay === NOWHERE) this.#firstArrayOnWay = offset;
+    else if (this.#secondArrayOnWay === NOWHERE) this.#secondArrayOnWay = offset;
   }
 
   noteGap(offset: number): void {
@@ -125,6 +132,7 @@ export class PathValues {
     while (this.arrayCount > 0 && this.arrayStart(this.arrayCount - 1) >= offset) this.arrayCount--;
     if (this.#firstMissing >= offset) this.#firstMissing = NOWHERE;
     if (this.#firstArrayOnWay >= offset) this.#firstArrayOnWay = NOWHERE;
+    if (this.#secondArrayOnWay >= offset) this.#secondArrayOnWay = NOWHERE;
     if (this.#firstGap >= offset) this.#firstGap = NOWHERE;
   }
 }

@@ -43,6 +43,14 @@ export function literalSpelling({ steps, canonical }: Path): string {
   return steps.some((step) => typeof step === 'number') ? jsonPathTo(steps) : canonical;
 }
 
+/** The path that continues `outer` with the steps of `inner`. */
+export function joinedPath(outer: Path, inner: Path): Path {
+  const steps = [...outer.steps, ...inner.steps];
+  const path = { text: steps.join('.'), steps, canonical: outer.canonical + inner.canonical };
+  const isDotted = [outer, inner].every(({ text }) => !text.startsWith('/') && !isJsonPath(text));
+  return isDotted ? path : { ...path, text: literalSpelling(path) };
+}
+
 /** The element that a step selects where it meets an array. */
 export function positionOfStep(step: PathStep): number | null {
   return typeof step === 'number' ? step : arrayIndex(step);

@@ -38,6 +38,9 @@ const SEPARATOR_BYTES = Array.from(Buffer.from(SEPARATORS));
  * are not times have it too.
  */
 export const PLAIN_SPELLING: number = DAY_MINUTES;
+/** A time with "t" and +23:59 reaches a given text at the earliest instant, and one with a space and -23:59 at the latest. */
+export const EARLIEST_SPELLING: number = (SEPARATORS.indexOf('t') << 12) | (2 * DAY_MINUTES - 1);
+export const LATEST_SPELLING: number = (SEPARATORS.indexOf(' ') << 12) | 1;
 
 export function partsOfSpelling(spelling: number): { readonly separator: string; readonly offsetMinutes: number } {
   return { separator: SEPARATORS[spelling >> 12]!, offsetMinutes: (spelling & 0xfff) - DAY_MINUTES };

@@ -113,14 +113,41 @@ test('a long $in with a sort by the next field reads little more than each page'
   }
 });
 
+test('the narrowest condition on the elements of an array is read', async () => {
+  assert.deepEqual(await planOf({ filter: { tags: { $all: ['all', 't7'] } } }), ['tags', false, 48]);
+  assert.deepEqual(await planOf({ filter: { tags: { $gt: 'a', $gte: 't9' } } }), ['tags', true, 48]);
+  assert.deepEqual(await planOf({ filter: { tags: { $elemMatch: { $gt: 't47', $lt: 't49' } } } }), ['tags', true, 48]);
+  assert.deepEqual(await planOf({ filter: { tags: { $regex: '^t48' } } }), ['tags', true, 48]);
+});
+
+test('a prefix and an exclusion read only their rows', async () => {
+  assert.deepEqual(await planOf({ filter: { status: { $regex: '^op' } }, limit: 7 }), ['status', false, 7]);
+  assert.deepEqual(await planOf({ filter: { n: { $not: { $gte: 5 } } }, sort: ['n'], limit: 5 }), ['n', false, 5]);
+  const [index, , examined] = await planOf({ filter: { status: { $ne: 'done' } }, limit: 1000 });
+  assert.ok(index === 'status' && Number(examined) < 250, `${Number(examined)} keys`);
+});
+
+test('an index is suggested for the elements that $elemMatch tests', async () => {
+  const own = await QueryWorld.start(1, ROOMY);
+  await own.fill(valuesOf(240, (n) => ({ items: [{ sku: `s${n}`, 'a.b': n }] })));
+  for (const [$elemMatch, field] of [
+    [{ sku: 's7', count: { $ne: 0 } }, 'items.sku[]'],
+    [{ sku: { $regex: '^s23' } }, 'items.sku[]'],
+    [{ '/a.b': { $gt: 100, $lt: 105 } }, '/items/a.b[]'],
+  ] as const) {
+    const { suggestedIndex } = await explain(own, { prefix, filter: { items: { $elemMatch } } });
+    assert.deepEqual(suggestedIndex, { prefix, fields: [field] });
+  }
+});
+
 test('explain gives a reason for each other index over the keys, and none of other prefixes', async () => {
   const { plan, rejected } = await explain(world, { prefix, filter: { user: 10, status: 'done' } });
   assert.deepEqual(plan, { index: 'user', sortsInMemory: false });
   const reasons = [
-    /^n: the filter has no equality or range on its first field "n" outside of \$or$/,
+    /^n: the filter has no equality, range or prefix on its first field "n" outside of \$or$/,
     /^narrow: it has only the keys that begin with "order:001"/,
     /^status: it would read too many keys: index "user" is cheaper/,
-    /^tags: .* must test "tags" with \$eq, \$in or \$all$/,
+    /^tags: .* must test "tags" with an equality, a range or a prefix$/,
   ];
   assert.equal(rejected.length, reasons.length);
   rejected.forEach(({ index, reason }, i) => assert.match(`${index}: ${reason}`, reasons[i]!));
@@ -128,7 +155,7 @@ test('explain gives a reason for each other index over the keys, and none of oth
 
 test('a demanded index that is unknown or hidden is not found, and one that does not fit is refused', async () => {
   const demand = (index: string | boolean, maySee = true): Promise<unknown> =>
-    world.run(query(world.service, { prefix, filter: { user: { $ne: 1 } }, index }, { maySee: () => maySee }));
+    world.run(query(world.service, { prefix, filter: { user: { $size: 1 } }, index }, { maySee: () => maySee }));
   await assert.rejects(demand('nothing'), { code: 'index_not_found' });
   await assert.rejects(demand('secret', false), { code: 'index_not_found' });
   await assert.rejects(demand('secret'), { code: 'index_refused', message: /only the keys that begin with "secret:"/ });

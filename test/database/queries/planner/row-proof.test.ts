@@ -26,6 +26,9 @@ test('a value is matched only if its row does not decide the filter and the orde
   };
   assert.equal(await isMatched({ kind: 'a', n: { $lt: 5 } }, ['-n']), false);
   assert.equal(await isMatched({ kind: { $in: ['a', null] } }, ['n', '-kind']), false);
+  assert.equal(await isMatched({ kind: { $regex: '^a' }, n: { $ne: 5 } }, ['n']), false);
+  assert.equal(await isMatched({ kind: { $regex: '^a$' } }, ['n']), true);
+  assert.equal(await isMatched({ kind: { $regex: `^${long}b` } }, ['n']), true);
   assert.equal(await isMatched({ kind: 'a', other: 1 }, ['n']), true);
   assert.equal(await isMatched({ kind: 'a' }, ['other']), true);
   assert.equal(await isMatched({ kind: { $exists: false } }, ['n']), true);

@@ -6,6 +6,7 @@ import { parseAggregate } from '../../../../src/encoding/json/query/parse-reques
 import { ALL_VALUES } from '../../../encoding/json/filter/random-json.ts';
 import { SimRandom } from '../../../../sim/ports/sim-random.ts';
 import { keysOf, query, QueryWorld, type Page } from '../query-world.ts';
+import { ElementCases } from './element-cases.ts';
 import { createIndexes, fill, ROOMY } from './indexed-world.ts';
 
 const FIELDS = ['a', 'b', 'c.d', 't', '$.t[1]'];
@@ -113,19 +114,20 @@ class Cases {
 
 interface Trial {
   readonly world: QueryWorld;
-  readonly cases: Cases;
+  readonly cases: Pick<Cases, keyof Cases>;
   readonly definitions: Record<string, IndexDefinitionJson>;
+  /** The fields and the selection of each query that an index has answered with some keys. */
+  readonly served: string[];
 }
 
 /** Half of the rows come from builds and lie in tables. The others come from writes. */
-async function trial(seed: number, nodes: number): Promise<Trial> {
+async function trial(cases: Trial['cases'], nodes: number): Promise<Trial> {
   const world = await QueryWorld.start(nodes, {
     replicationFactor: 1,
     ...ROOMY,
     tuning: { ...ROOMY.tuning, queries: { stepKeys: 3 } },
     blockCacheSizeBytes: nodes > 1 ? 16 << 10 : 1 << 20,
   });
-  const cases = new Cases(seed);
   const keys = Array.from({ length: 90 }, (_, i) => cases.key(i));
   await fill(
     world,
@@ -140,11 +142,11 @@ async function trial(seed: number, nodes: number): Promise<Trial> {
     keys.slice(45).map((key) => [key, cases.value()]),
     3,
   );
-  return { world, cases, definitions };
+  return { world, cases, definitions, served: [] };
 }
 
 /** Compares a query and an aggregate by an index with a scan. Returns how many keys the index has found. */
-async function compare({ world, cases, definitions }: Trial, isUnion = false): Promise<number> {
+async function compare({ world, cases, definitions, served }: Trial, isUnion = false): Promise<number> {
   const name = cases.pick(Object.keys(definitions));
   const anyIndex = (): IndexDefinitionJson => cases.pick(Object.values(definitions));
   const selection = isUnion
@@ -180,6 +182,7 @@ async function compare({ world, cases, definitions }: Trial, isUnion = false): P
     return (JSON.parse(Buffer.from(answer).toString()) as { groups: unknown }).groups;
   };
   if (sort.length === 0) assert.deepEqual(await groups(',"index":true'), await groups(',"index":false'), text);
+  if (keys.length > 0) served.push(`${definitions[name]!.fields.join()} ${selection}`);
   return isUnion && pages[0]!.plan.indexes === undefined ? 0 : keys.length;
 }
 
@@ -190,7 +193,7 @@ for (const [seed, nodes, rounds] of [
   [FIRST_SEED + 1, 2, 12],
 ] as const) {
   test(`random indexes give the pages and groups of a scan: seed ${seed}, ${nodes} nodes`, async () => {
-    const setting = await trial(seed, nodes);
+    const setting = await trial(new Cases(seed), nodes);
     let found = 0;
     for (let round = 0; round < rounds; round++) found += await compare(setting);
     assert.ok(found > rounds, `only ${found} keys were found`);
@@ -198,8 +201,40 @@ for (const [seed, nodes, rounds] of [
 }
 
 test('random unions give the pages and groups of a scan across nodes (rule first-branch-offers)', async () => {
-  const setting = await trial(FIRST_SEED, 2);
+  const setting = await trial(new Cases(FIRST_SEED), 2);
   let found = 0;
   for (let round = 0; round < 10; round++) found += await compare(setting, true);
   assert.ok(found > 20, `only ${found} keys were found`);
+});
+
+const KINDS = {
+  'a range of elements': /^t\[\] .*"t":\{"\$[gl]te?"/,
+  'a range of one element': /^t\[\] .*"\$elemMatch":\{"\$gte?":[^}]*"\$lt/,
+  'a range of a member': /^c\.d\[\] .*"\$elemMatch":\{"d":\{"\$gte?":[^}]*"\$lt/,
+  'a range of a deeper member': /^c\.e\.f\[\] .*"\$elemMatch":\{"e\.f":\{"\$gte?":[^}]*"\$lt/,
+  'an equality of a member': /^c\.[^ ]*\[\].*"\$elemMatch":\{"[d-f.]+":\{"\$(?:eq|in)"/,
+  'a nested $elemMatch': /^c\.[^ ]*\[\].*"\$elemMatch".*"\$elemMatch"/,
+  'a prefix': /^s .*"\^a/,
+  'a prefix of times': /^s .*"\^2026/,
+  'a prefix of elements that are times': /^(?:t|c\.d)\[\] .*"\^2026/,
+  'an exclusion': /^s[ ,].*"s":\{"\$n(?:e|in)"/,
+  'a negation': /^s[ ,].*"s":\{"\$not"/,
+  'no condition on the elements': /^n,t\[\] (?!.*"t")/,
+};
+
+test('conditions on elements, patterns and exclusions give the pages and groups of a scan', async () => {
+  const setting = await trial(new ElementCases(FIRST_SEED), 1);
+  for (let round = 0; round < 700; round++) await compare(setting, round % 20 === 0);
+  for (const [kind, pattern] of Object.entries(KINDS)) {
+    assert.ok(
+      setting.served.some((each) => pattern.test(each)),
+      `no index has served ${kind}`,
+    );
+  }
+});
+
+test('other nodes read the condition on elements that the planner has chosen', async () => {
+  const setting = await trial(new ElementCases(FIRST_SEED + 1), 2);
+  for (let round = 0; round < 30; round++) await compare(setting, round % 5 === 0);
+  assert.ok(setting.served.length > 10);
 });
