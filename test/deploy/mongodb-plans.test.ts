@@ -99,7 +99,11 @@ test('queries examine about as many keys as in MongoDB', { skip: missing('mongod
     const filter = { $and: chosen.map(([, each]) => each) };
     const [sort, limit] = [prng.pick(SORTS), prng.pick([10, 100, 1000])];
     const order = sort.map((path): [string, 1 | -1] => [path.replace('-', ''), path.startsWith('-') ? -1 : 1]);
-    const explained = await orders.find(filter).sort(order).limit(limit).explain('executionStats');
+    const explained = await orders
+      .find(filter as object)
+      .sort(order)
+      .limit(limit)
+      .explain('executionStats');
     const { nReturned, totalKeysExamined, totalDocsExamined } = explained['executionStats'] as Record<string, number>;
     const request: QueryJson = { prefix: 'order:', filter, sort, limit, keysOnly: true };
     const { items, plan } = await world.run(query(world.service, request));

@@ -168,6 +168,11 @@ export class AccessPath {
     this.isTight = !checksLaterFields && used.flat().filter(({ isPartial }) => !isPartial).length === conditions;
   }
 
+  /** Whether the access path admits at most one row of any value. */
+  get admitsOneRow(): boolean {
+    return this.index.arrayField < 0 || this.allowed[this.index.arrayField]?.points?.length === 1;
+  }
+
   /** Why the index is of no use, or null. */
   get misfit(): string | null {
     const { paths, arrayField, definition, ordersTimes } = this.index;

@@ -13,7 +13,7 @@ const PARTIAL_ORDER_FACTOR = 2;
 /** Later ranges find the page full, and end early: 16 ranges cost less than four times one. */
 const MAX_RANGES_FACTOR = 4;
 /** With few keys all plans are fast, so the planner prefers the index that the user created for the query. */
-const SCAN_HANDICAP_KEYS = 50;
+export const SCAN_HANDICAP_KEYS = 50;
 /** An index in the order of the query with at most this many rows beats a scan of any number of keys. */
 export const FEW_ROWS = Math.floor(SCAN_HANDICAP_KEYS / (ROW_COST + VALUE_COST));
 

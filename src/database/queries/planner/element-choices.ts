@@ -11,7 +11,7 @@ import { outermostEdge } from './text-bounds.ts';
 /** The planner counts rows for each choice. */
 const MAX_CHOICES = 4;
 
-/** `own` are the restrictions of the field. The choices that are likely to be narrow come first. */
+/** `own` are the restrictions of the field. The equalities come first, as they are likely to be narrow. */
 export function elementChoices(own: readonly Restriction[], ordersTimes: boolean): Restriction[] {
   const equalities = own
     .filter(({ kind }) => kind === 'equality')
@@ -19,9 +19,8 @@ export function elementChoices(own: readonly Restriction[], ordersTimes: boolean
   if (!ordersTimes) return equalities.slice(0, 1);
   const ranges = own.filter(({ kind }) => kind === 'range').map(inAnySpelling);
   const groups = Map.groupBy(ranges, (each) => each.within?.node ?? each).values();
-  const combined = groups.filter((group) => group.length > 1).map(ofOneElement);
-  // A combined range competes with its parts, because it may have to read a marker row of every value.
-  return [...equalities, ...combined, ...ranges].slice(0, MAX_CHOICES);
+  const combined = groups.map((group) => (group.length === 1 ? group[0]! : ofOneElement(group)));
+  return [...equalities, ...combined].slice(0, MAX_CHOICES);
 }
 
 /** Elements have no spelled rows, so a text bound is widened to the instants at which any spelling can meet it. */

@@ -25,6 +25,7 @@ import {
   indexedPlans,
   priced,
   rowsCost,
+  SCAN_HANDICAP_KEYS,
   sumOver,
   type Counts,
   type Demand,
@@ -37,8 +38,8 @@ const MAX_ROWS_GROWTH = 8;
 const LAST_MAX_ROWS = 12_800;
 /** Counting continues while the query costs at least this many times the next count limit. */
 const COST_PER_COUNTED_ROW = 4;
-/** If only one index applies, and it has no row among this many keys, it is better than a scan. */
-const KEYS_WITHOUT_ROW = 8;
+/** If only one index applies, and it has next to no rows, so many keys show that it is better than a scan. */
+const KEYS_BESIDE_FEW_ROWS = 8;
 /** A partition with fewer keys under the prefix is too small as a sample. */
 const MIN_SAMPLE_KEYS = 64;
 /** With fewer rows, one partition is too small as a sample to compare two indexes. */
@@ -202,8 +203,9 @@ async function count(sample: Sample, { paths, unions, countRows }: Contest, maxR
   for (const path of paths) rows.push(path.meetsOtherKeys ? noRows(false) : await countRows(sample, path, maxRows));
   const costOf = (i: number): number => (paths[i]!.meetsOtherKeys ? maxRows : rowsCost(rows[i]!));
   const leastCost = Math.min(...indexedPlans(paths, unions).map((plan) => sumOver(plan, costOf)));
-  const isClear = paths.length === 1 && leastCost === 0;
-  const maxKeys = isClear ? KEYS_WITHOUT_ROW : Math.max(MIN_SAMPLE_KEYS, Math.floor(leastCost) + 1);
+  const isCheap = paths[0]?.ordering === 'whole' && leastCost * sample.scale <= SCAN_HANDICAP_KEYS;
+  const isClear = paths.length === 1 && (leastCost === 0 || isCheap);
+  const maxKeys = isClear ? KEYS_BESIDE_FEW_ROWS : Math.max(MIN_SAMPLE_KEYS, Math.floor(leastCost) + 1);
   const keys = await sample.countKeys(maxKeys);
   const areKeysExact = keys < maxKeys;
   return { scale: sample.scale, keys, areKeysExact, rows, matches: areKeysExact ? keys : Infinity };

@@ -6,6 +6,7 @@ import { startsWith } from '../../../base/bytes.ts';
 import { CairnError } from '../../../base/errors.ts';
 import type { IndexDefinitionJson } from '../../../base/query-json.ts';
 import { conjuncts } from '../../../encoding/json/filter/filter.ts';
+import type { Path } from '../../../encoding/json/filter/path.ts';
 import type { Index } from '../../commands/index-rows.ts';
 import type { Engine } from '../../../storage/engine/engine.ts';
 import type { Indexes } from '../../indexes/indexes.ts';
@@ -137,7 +138,7 @@ export class IndexPlanner implements Planner {
     for (const index of known) {
       if (!startsWith(wanted.prefix, index.prefix) && !startsWith(index.prefix, wanted.prefix)) continue;
       const own = accessOrReason(index, wanted, demand);
-      if (typeof own === 'string') rejected.set(index, () => own);
+      if (typeof own === 'function') rejected.set(index, own);
       else if (await this.#isReady(index, planning)) paths.push(...own);
       else rejected.set(index, () => `it is not ready in all partitions at revision ${planning.revision}`);
     }
@@ -202,12 +203,16 @@ function wantedBy({ request, order }: Planning): Wanted {
   return wantedOf(Buffer.from(request.prefix), request, order);
 }
 
-function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath[] | string {
-  if (demand === false) return 'the request demands a scan';
-  if (typeof demand === 'string' && demand !== index.name) return `the request demands index "${demand}"`;
-  if (!startsWith(wanted.prefix, index.prefix)) return hasOtherKeys(index);
+function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean | null): AccessPath[] | (() => string) {
+  if (demand === false) return () => 'the request demands a scan';
+  if (typeof demand === 'string' && demand !== index.name) return () => `the request demands index "${demand}"`;
+  if (!startsWith(wanted.prefix, index.prefix)) return () => hasOtherKeys(index);
+  const misfit = (): string => new AccessPath(index, wanted).misfit!;
+  // Most indexes have nothing to do with a query, and their access paths would cost more than the rest of its planning.
+  const isFirstField = ({ path }: { readonly path: Path }): boolean => path.canonical === index.paths[0]!.canonical;
+  if (!wanted.restrictions.some(isFirstField) && !wanted.order?.some(isFirstField)) return misfit;
   const paths = AccessPath.all(index, wanted);
-  return paths[0]!.misfit ?? paths;
+  return paths[0]!.misfit === null ? paths : misfit;
 }
 
 function hasOtherKeys({ definition }: Index): string {
