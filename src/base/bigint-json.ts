@@ -16,7 +16,7 @@ type Replacer = (this: Record<string, unknown>, name: string, value: unknown) =>
 export function parseWithBigints(text: string): unknown {
   const value = parseJsonText(text);
   // A look at the parsed numbers costs much less than a search of a text that has many digits.
-  const isRounded = mayBeRounded(value, 0) && text.match(LONG_DIGITS)?.some(needsBigint) === true;
+  const isRounded = mayBeRounded(value) && text.match(LONG_DIGITS)?.some(needsBigint) === true;
   return isRounded ? parseTokens(text, (token) => (needsBigint(token) ? BigInt(token) : JSON.parse(token))) : value;
 }
 
@@ -24,7 +24,8 @@ function needsBigint(token: string): boolean {
   return LONG_INTEGER.test(token) && String(Number(token)) !== token;
 }
 
-function mayBeRounded(value: unknown, depth: number): boolean {
+/** Whether `JSON.parse` may have changed the digits of an integer in its result. */
+export function mayBeRounded(value: unknown, depth = 0): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   return typeof value === 'object' && value !== null && hasRoundedPart(value, depth + 1);
 }

@@ -8,6 +8,7 @@ import type { BinaryClient } from './client.ts';
 import { rangeItem } from './fields.ts';
 import type { BatchOperation, CountOptions, RangePageOptions } from './options.ts';
 import { queryPage, rangePage } from './pages.ts';
+import { rawPage } from './query-page.ts';
 import type { QueryPageOptions } from './query-types.ts';
 import { pagesOf } from './range.ts';
 import type { BatchResult, Page, RawRangeItem } from './results.ts';
@@ -38,7 +39,7 @@ export function rawRangePage(
 
 /** Works like `queryPage`, but returns the stored bytes. */
 export function rawQueryPage(client: BinaryClient, options: QueryPageOptions): Promise<Page<RawRangeItem>> {
-  return queryPage(CALLS_OF.get(client)!, options);
+  return queryPage(CALLS_OF.get(client)!, options, rawPage);
 }
 
 /** Returns a revision for `at` that includes every acknowledged write. The user must be able to read `prefix`. */

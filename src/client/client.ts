@@ -90,7 +90,8 @@ import type {
 import type { Projected } from './typed-query.ts';
 import { queryPage, rangePage } from './pages.ts';
 import { checkNodeProjects, wireFieldsOf } from './projected-fields.ts';
-import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.ts';
+import { parsedPage, rawPage } from './query-page.ts';
+import { aggregateAnswer, countMatches, explanationOf, queryItems } from './query.ts';
 import { versionOfKey } from './pending-writes.ts';
 import { deleteRange } from './range-deletion.ts';
 import { boundsOf, listEntries, pagesOf, rangeItems, uncheckedRangeItems } from './range.ts';
@@ -551,7 +552,7 @@ export class BinaryClient {
    */
   query<T = unknown>(options: QueryOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
   query<T>(options: QueryOptions): AsyncGenerator<RangeItem<T> | KeyItem, void, undefined> {
-    return iterate(() => mapItems(queryItems(this.#calls, options), matchParser<T>(options)));
+    return iterate(() => queryItems(this.#calls, options, parsedPage<T>));
   }
 
   /** With `keysOnly` the items have no values. */
@@ -565,15 +566,13 @@ export class BinaryClient {
    * cursor, so the last page may be empty.
    */
   queryPage<T = unknown>(options: QueryPageOptions): Promise<Page<RangeItem<T>>>;
-  async queryPage<T>(options: QueryPageOptions): Promise<Page<RangeItem<T> | KeyItem>> {
-    const parseMatch = matchParser<T>(options);
-    const page = await queryPage(this.#calls, options);
-    return { ...page, items: page.items.map((item) => parseMatch(item)) };
+  queryPage<T>(options: QueryPageOptions): Promise<Page<RangeItem<T> | KeyItem>> {
+    return queryPage(this.#calls, options, parsedPage<T>);
   }
 
   /** Works like `query`, but yields the stored bytes. With `keysOnly` they are empty. */
   queryRaw(options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
-    return iterate(() => queryItems(this.#calls, options));
+    return iterate(() => queryItems(this.#calls, options, rawPage));
   }
 
   /**

@@ -10,10 +10,11 @@ import { checkMembers, CALL_OPTIONS } from './check-options.ts';
 import { clientError } from './errors.ts';
 import type { WireItem } from './fields.ts';
 import type { CountOptions, RangePageOptions } from './options.ts';
+import type { PageReader } from './query-page.ts';
 import type { QueryPageOptions } from './query-types.ts';
-import { ask, givenMembers, queryMembers, readQueryPage } from './query.ts';
+import { ask, givenMembers, queryMembers } from './query.ts';
 import { boundsOf, pagesOf } from './range.ts';
-import type { Page, RawRangeItem } from './results.ts';
+import type { Page } from './results.ts';
 
 const DEFAULT_PAGE_ITEMS = 100;
 
@@ -52,9 +53,13 @@ function remainingKeys(options: RangePageOptions): CountOptions {
   }
 }
 
-export async function queryPage(calls: Calls, options: QueryPageOptions): Promise<Page<RawRangeItem>> {
+export async function queryPage<Item>(
+  calls: Calls,
+  options: QueryPageOptions,
+  readPage: PageReader<Item>,
+): Promise<Page<Item>> {
   const selection = queryMembers(options, CALL_OPTIONS.queryPage);
   const members = [...selection, ...givenMembers({ limit: options.limit, after: options.after ?? null })];
   const { json, stalenessMs } = await ask(calls, 'FIND', members, options);
-  return { ...readQueryPage(json), ...(stalenessMs > 0 && { stalenessMs }) };
+  return { ...readPage(json), ...(stalenessMs > 0 && { stalenessMs }) };
 }

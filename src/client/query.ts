@@ -1,23 +1,17 @@
 // A page of a query and an aggregate are each one request with one answer. A cursor holds the read
 // timestamp and the position, so any node can answer the next page, and a lost page is asked again.
 
-import { CairnError } from '../base/errors.ts';
 import { prefixRange } from '../base/key-ranges.ts';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.ts';
 import { encodeRequestFrame, wire } from '../encoding/codec/client-protocol.ts';
-import { JsonScanner } from '../encoding/codec/json-scan.ts';
 import type { Calls } from './calls.ts';
 import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.ts';
-import { ClientError } from './errors.ts';
-import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.ts';
-import { keyedResult } from './keyed-result.ts';
+import { bytesOf, NO_BYTES, wanted } from './fields.ts';
 import { filterText } from './filter-text.ts';
 import { jsonText, parseJson } from './json-value.ts';
 import type { CallOptions } from './options.ts';
-import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.ts';
-import type { RangeItem, RawRangeItem } from './results.ts';
-
-const SPACE = 0x20;
+import type { PageReader } from './query-page.ts';
+import type { AggregateOptions, FilteredCountOptions, QueryOptions, SelectionOptions } from './query-types.ts';
 
 /** The first page is small, because the caller may leave its loop after a few items. */
 const FIRST_PAGE_ITEMS = 1000;
@@ -34,37 +28,33 @@ interface QueryAnswer {
 type Members = readonly string[];
 
 /** Reads the options at once, and may throw. */
-export function queryItems(calls: Calls, options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
-  return requestItems(calls, queryMembers(options), copyOptions(options, CALL_OPTIONS.query));
+export function queryItems<Item extends object>(
+  calls: Calls,
+  options: QueryOptions,
+  readPage: PageReader<Item>,
+): AsyncGenerator<Item, void, undefined> {
+  return requestItems(calls, queryMembers(options), copyOptions(options, CALL_OPTIONS.query), readPage);
 }
 
-async function* requestItems(
+async function* requestItems<Item extends object>(
   calls: Calls,
   members: Members,
   options: QueryOptions,
-): AsyncGenerator<RawRangeItem, void, undefined> {
+  readPage: PageReader<Item>,
+): AsyncGenerator<Item, void, undefined> {
   let left = options.limit ?? Number.POSITIVE_INFINITY;
   let cursor: string | null = null;
   while (left > 0) {
     const position = cursor === null ? [] : [`"cursor":${JSON.stringify(cursor)}`];
     const limit = Math.min(left, options.pageItems ?? (cursor === null ? FIRST_PAGE_ITEMS : LATER_PAGE_ITEMS));
     const { json, stalenessMs } = await ask(calls, 'FIND', [...members, `"limit":${limit}`, ...position], options);
-    const page = readQueryPage(json);
-    yield* stalenessMs === 0 ? page.items : page.items.map((item) => ({ stalenessMs, ...item }));
+    const page = readPage(json);
+    // `yield*` would wrap the array in a second asynchronous iterator.
+    for (const item of page.items) yield stalenessMs === 0 ? item : Object.assign(item, { stalenessMs });
     left -= page.items.length;
     cursor = page.cursor;
     if (cursor === null) return;
   }
-}
-
-/** Returns the function that converts each match of a query with these options. */
-export function matchParser<T>(options: QueryOptions): (item: RawRangeItem) => RangeItem<T> | KeyItem {
-  return options?.keysOnly === true ? keyItem : namedItem<T>;
-}
-
-function keyItem(item: RawRangeItem): KeyItem {
-  const { bytes: _bytes, contentType: _type, ...rest } = item;
-  return keyedResult({ key: Buffer.from(item.keyBytes).toString(), ...rest });
 }
 
 export async function aggregateAnswer(calls: Calls, options: AggregateOptions): Promise<QueryAnswer> {
@@ -152,81 +142,4 @@ function warningsOf(json: Uint8Array): readonly string[] {
   // Few answers have warnings, and the search saves parsing the other answers twice.
   if (!Buffer.from(json.buffer, json.byteOffset, json.length).includes('"warnings":')) return [];
   return (parseJson(json) as Pick<ExplanationJson, 'warnings'>).warnings ?? [];
-}
-
-export interface QueryPage {
-  /** With `keysOnly` their `bytes` are empty. */
-  readonly items: readonly RawRangeItem[];
-  readonly revision: number;
-  /** Null on the last page. */
-  readonly cursor: string | null;
-}
-
-/** Reads the JSON of a page without JSON.parse, which would round the numbers in values. Throws `protocol_error`. */
-export function readQueryPage(json: Uint8Array): QueryPage {
-  const scanner = new JsonScanner();
-  let items: RawRangeItem[] | null = null;
-  let cursor: string | null = null;
-  let revision = 0;
-  try {
-    scanner.reset(json, 0, json.length);
-    for (scanner.enterObject(); scanner.nextMember();) {
-      const name = scanner.name();
-      if (name === 'items') {
-        items = [];
-        for (scanner.enterArray(); scanner.nextElement();) items.push(readItem(scanner, json));
-      } else if (name === 'cursor') cursor = readString(scanner);
-      else {
-        scanner.value();
-        if (name === 'revision') revision = Number(scanner.valueText());
-      }
-    }
-    scanner.finish();
-  } catch (error) {
-    throw error instanceof CairnError ? noPage(error.message) : error;
-  }
-  if (items === null) throw noPage('no items');
-  return { items, revision, cursor };
-}
-
-function readItem(scanner: JsonScanner, json: Uint8Array): RawRangeItem {
-  let keyBytes: Uint8Array | null = null;
-  let bytes = NO_BYTES;
-  let revision = 0;
-  let expiresAt: Date | null = null;
-  for (scanner.enterObject(); scanner.nextMember();) {
-    const name = scanner.name();
-    if (name === 'key') keyBytes = new Uint8Array(Buffer.from(readString(scanner), 'utf8'));
-    else if (name === 'keyBase64') keyBytes = new Uint8Array(Buffer.from(readString(scanner), 'base64'));
-    else if (name === 'expiresAt') expiresAt = new Date(readString(scanner));
-    else {
-      scanner.value();
-      if (name === 'value') bytes = storedText(json, scanner);
-      else if (name === 'revision') revision = Number(scanner.valueText());
-    }
-  }
-  if (keyBytes === null || !(revision > 0)) throw noPage('an item without a key or a revision');
-  return { keyBytes, bytes, contentType: JSON_TYPE, revision, ...(expiresAt && { expiresAt }) };
-}
-
-/** A node adds no white space to a page, so any space around the value is stored. A view would keep the page in memory. */
-function storedText(json: Uint8Array, { valueStart: start, valueEnd: end }: JsonScanner): Uint8Array {
-  while (json[start - 1]! <= SPACE) start--;
-  while (json[end]! <= SPACE) end++;
-  return Uint8Array.prototype.slice.call(json, start, end);
-}
-
-function readString(scanner: JsonScanner): string {
-  scanner.value();
-  const value: unknown = JSON.parse(scanner.valueText());
-  if (typeof value !== 'string') throw noPage(`${scanner.valueText().slice(0, 40)} in place of a string`);
-  return value;
-}
-
-function noPage(what: string): ClientError {
-  return new ClientError(
-    'protocol_error',
-    `the node's response to the query is invalid: found ${what}`,
-    'not_executed',
-  );
 }

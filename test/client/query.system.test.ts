@@ -65,6 +65,33 @@ test('items are those of a range: with their expiry, any key, and raw with every
   for (const more of [{}, { compute }]) assert.equal((await cairn.explain({ ...options, ...more })).plan.index, null);
 });
 
+test('a page gives the items of a range, whether or not some of its values have a large integer', async (t) => {
+  const cairn = node.client(t);
+  const keys = ['\uFEFFé😀', '"\n', 'x'.repeat(100)].map((key) => Buffer.from(`mixed:${key}`));
+  const values = [
+    'null',
+    ' [ 1.0, 1e300 ] ',
+    '"Zoë\\n\\ud800"',
+    '{"__proto__":1,"a":1,"a":2}',
+    '{"\\\\":1}',
+    '{"\\n":1}',
+  ];
+  const store = (key: Buffer, text: string, options = {}) =>
+    cairn.putRaw(key, Buffer.from(text), { contentType: 'application/json', ...options });
+  for (const key of keys) await store(key, '1');
+  await store(Buffer.from('mixed:\xff', 'latin1'), '{}', { ttlSeconds: 3600 });
+  for (const [i, text] of values.entries()) await store(Buffer.from(`mixed:${i}`), text);
+  const options = { prefix: 'mixed:' };
+  for (const id of ['1', '-12345678901234567891']) {
+    await store(Buffer.from('mixed:3a'), `{"ids":[${id}]}`);
+    const expected = await all(cairn.range(options));
+    assert.deepEqual(await all(cairn.query(options)), expected);
+    assert.deepEqual((await cairn.queryPage(options)).items, expected);
+  }
+  // An item that the caller keeps must not keep its page in memory.
+  for (const { keyBytes } of await all(cairn.query(options))) assert.equal(keyBytes.buffer.byteLength, keyBytes.length);
+});
+
 test('a mistake in a request rejects it, and says where it is', async (t) => {
   const cairn = node.client(t);
   const query = (options: unknown): Promise<unknown> => all(cairn.query(options as QueryOptions));
@@ -129,9 +156,12 @@ test('an answer that is no page is an error, and not the end of the items', asyn
   const { server, service } = await startServer(t);
   const held = heldQueries(service);
   const cairn = clientOf(t, server.port);
-  for (const text of ['', '{}', '{"items":[{}]}', '{"items":[],"cursor":1}', '{"items":[{"key":"a","revision":1}']) {
-    const refused = assert.rejects(all(cairn.query({ prefix: '' })), { code: 'protocol_error' }, text);
-    (await held.next()).resolve(text);
-    await refused;
+  const items = ['{}]}', 'null]}', '{"key":1,"revision":1}]}', '],"cursor":1}', '{"key":"a","revision":1}'];
+  for (const text of ['', 'null', '{}', ...items.map((rest) => `{"items":[${rest}`)]) {
+    for (const query of [cairn.query({ prefix: '' }), cairn.queryRaw({ prefix: '' })]) {
+      const refused = assert.rejects(all<unknown>(query), { code: 'protocol_error' }, text);
+      (await held.next()).resolve(text);
+      await refused;
+    }
   }
 });
