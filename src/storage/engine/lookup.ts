@@ -7,8 +7,10 @@
 
 import { compareRanges, NO_BYTES } from '../../base/bytes.ts';
 import type { Revision } from '../../base/times.ts';
+import { readSpace } from '../lsm/row-key.ts';
 import type { Block } from '../lsm/table/block.ts';
 import { firstCandidate } from '../lsm/table/block-directory.ts';
+import { preloadFilter, rowHash } from '../lsm/table/bloom-filter.ts';
 import { ABSENT, BLOCKED, FOUND, type FindResult, type TableReader } from '../lsm/table/table-reader.ts';
 import { findTable } from '../lsm/version/version.ts';
 import type { TreeView } from './tree/version-set.ts';
@@ -149,8 +151,9 @@ export function findTogether(view: TreeView, lookups: readonly Lookup[]): void {
     view.levels.findLastIndex((tables) => tables.length > 0),
   );
   let loaded = 0;
-  for (const { table, level, row, rowStart, hash } of lookups)
-    if (level < lastLevel && table?.mayContainRow(row, rowStart, hash)) loaded++;
+  for (const { table, level, row, rowStart, hash } of lookups) {
+    if (level < lastLevel && table) loaded ^= preloadFilter(table.meta.filter, rowHash(hash, readSpace(row, rowStart)));
+  }
   for (const lookup of lookups) lookup.findBlock(lastLevel);
   const blocks = lookups.map(({ table, block }) => table?.source.getCached(table, block, 'point'));
   for (const block of blocks) if (block !== undefined) loaded ^= block.bytes.length ^ (block.directory?.length ?? 0);

@@ -57,6 +57,11 @@ export function mayContain(filter: Uint8Array, hash: number): boolean {
   return true;
 }
 
+/** Loads the cache line that `mayContain` reads. No branch depends on the result, so several such loads overlap. */
+export function preloadFilter(filter: Uint8Array, hash: number): number {
+  return filter.length === 0 ? 0 : filter[blockOf(hash, filter.length / BLOOM_BLOCK_BYTES)]!;
+}
+
 /** The hash's share of 2^32, scaled to the blocks. */
 function blockOf(hash: number, blocks: number): number {
   return Math.floor(((hash >>> 0) * blocks) / 0x1_0000_0000) * BLOOM_BLOCK_BYTES;
