@@ -31,13 +31,14 @@ const HOLDS = {
 const INDEXES = { at: ['at'], kind: ['kind', 'at'], both: ['at', 'end'], tags: ['tags[]', 'at'] };
 
 type Event = { key: string; kind: number; at: string; end: string; tags: number[] };
-type Condition = readonly [path: 'at' | 'end', operator: keyof typeof HOLDS | '$eq', operand: string];
+type Condition = readonly [path: 'at' | 'end', operator: keyof typeof HOLDS | '$eq' | '$regex', operand: string];
 
 const compare = <T>(a: T, b: T): number => (a < b ? -1 : a > b ? 1 : 0);
 const byInstant = (a: string, b: string) => compare(Instant.from(a).epochNanoseconds, Instant.from(b).epochNanoseconds);
 
 function holds(event: Event, [path, operator, operand]: Condition): boolean {
   if (operator === '$eq') return event[path] === operand;
+  if (operator === '$regex') return new RegExp(operand).test(event[path]);
   if (FOREIGN_ZONE.test(operand)) return HOLDS[operator](byInstant(event[path], operand));
   const hasZone = /(?:z|[-+]\d\d:\d\d)$/i.test(operand);
   return HOLDS[operator]((hasZone ? byInstant : compare)(event[path], operand));
@@ -74,13 +75,17 @@ class Cases {
   localBound(): string {
     const start = this.time()
       .replace(/(?:z|[-+]\d\d:\d\d)$/i, '')
-      .slice(0, this.pick([1, 4, 7, 10, 10, 13, 15, 16, 19, 19, 21]));
+      .slice(0, this.pick([1, 4, 6, 7, 9, 10, 10, 13, 15, 16, 19, 19, 21]));
     return start + this.pick(['', '', '', '', '~', '!', '9']);
   }
 
   conditions(events: readonly Event[]): Condition[] {
     const one = (path: 'at' | 'end'): Condition => {
       if (this.#random.below(8) === 0) return [path, '$eq', this.pick(events)[path]];
+      if (this.#random.below(7) === 0) {
+        const prefix = this.pick([this.localBound(), this.pick(events)[path].slice(0, this.#random.below(30) + 1)]);
+        return [path, '$regex', `^${RegExp.escape(prefix)}`];
+      }
       return [
         path,
         this.pick(['$gt', '$gte', '$lt', '$lte'] as const),
@@ -121,13 +126,19 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const kinds = cases.pick([[1], [2, 3]]);
       const others =
         index === 'kind' ? [{ kind: { $in: kinds } }] : index === 'tags' ? [{ tags: { $in: [1, 2] } }] : [];
-      const filter = { $and: [...conditions.map(([path, op, operand]) => ({ [path]: { [op]: operand } })), ...others] };
+      const negated = cases.pick([-1, 1]);
+      const tests = conditions.map(([path, op, operand], i) => ({
+        [path]: i === negated ? { $not: { [op]: operand } } : { [op]: operand },
+      }));
+      const filter = { $and: [...tests, ...others] };
       const sort = cases.pick([[], ['at'], ['-at'], ['at', 'end'], ['-at', '-end'], ['end']]);
       const sign = sort[0]?.startsWith('-') ? -1 : 1;
       const paths = sort.map((path) => path.replace('-', '') as 'at' | 'end');
       const matches = events
         .filter(
-          (event) => conditions.every((each) => holds(event, each)) && (index !== 'kind' || kinds.includes(event.kind)),
+          (event) =>
+            conditions.every((each, i) => holds(event, each) !== (i === negated)) &&
+            (index !== 'kind' || kinds.includes(event.kind)),
         )
         .sort(
           (a, b) => sign * (paths.map((path) => byInstant(a[path], b[path])).find(Boolean) ?? compare(a.key, b.key)),
@@ -151,6 +162,18 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     }
   });
 }
+
+test('a bound that ends within the month or the day keeps the first times that begin with it', async () => {
+  const world = await QueryWorld.start(1, ROOMY);
+  await world.fill([['e:1', '{"at":"2027-10-10T03:30:00+09:00"}']]);
+  await createIndexes(world, { at: { prefix: 'e:', fields: ['at'] } });
+  for (const start of ['2027-1', '2027-10-1']) {
+    for (const at of [{ $gte: start }, { $regex: `^${start}` }, { $lt: start }]) {
+      const page = await world.run(query(world.service, { prefix: 'e:', filter: { at }, index: 'at' }));
+      assert.deepEqual(keysOf(page), '$lt' in at ? [] : ['e:1'], JSON.stringify(at));
+    }
+  }
+});
 
 test('a range of times examines few more keys than it finds, whatever the spelling of the values and of the bounds', async () => {
   const world = await QueryWorld.start(1, ROOMY);

@@ -54,9 +54,10 @@ export function edgeOfSpelling(
 ): { readonly key: Uint8Array; readonly isExact: boolean } {
   const { separator, offsetMinutes } = partsOfSpelling(spelling);
   const textOf = (second: number): string => isoOf(second).replace('T', separator);
-  // The usual bound is the beginning of a time.
+  const hasBound = (second: number): boolean => textOf(second).startsWith(text);
+  // The usual bound is the beginning of a time. Padding does not give its first second if it ends within the month or day.
   const padded = Date.parse(`${text.replace(separator, 'T')}${EARLIEST.slice(text.length)}Z`) / 1000;
-  const isExact = padded >= FIRST_SECOND && padded <= LAST_SECOND && textOf(padded).startsWith(text);
+  const isExact = padded >= FIRST_SECOND && padded <= LAST_SECOND && hasBound(padded) && !hasBound(padded - 1);
   const second = isExact ? padded : firstSecondFrom(text, textOf) - (isLower ? 1 : 0);
   if (second < FIRST_SECOND) return { key: STRING_KEYS.start, isExact };
   if (second > LAST_SECOND) return { key: STRING_KEYS.end, isExact };
