@@ -52,6 +52,8 @@ const MAX_SHORT_SCAN_BYTES = 256 << 10;
 /** Step 4 gives up on an index that needs more keys than this to win. */
 const MAX_BREAK_EVEN_KEYS = 1 << 20;
 
+const NO_INDEXES = { paths: [], unions: [] };
+
 export interface Contest extends Demand {
   readonly paths: readonly AccessPath[];
   readonly filter: FilterNode;
@@ -181,13 +183,13 @@ async function fillsPageSoon(sample: Sample, contest: Contest): Promise<boolean>
   const ends = await sample.values(VALUES_AT_EACH_END);
   const valueBytes = ends.first.reduce((sum, { json }) => sum + (json?.length ?? 0), 0) / ends.first.length;
   if (ends.last.length === 0 && sample.scale === 1) return isShortScan(ends.first.length, valueBytes);
-  const { values, matches } = await sharesOf(ends, { ...contest, paths: [] }, sample.slice);
+  const { values, matches } = await sharesOf(ends, { ...contest, ...NO_INDEXES }, sample.slice);
   if (matches < MIN_SAMPLE_MATCHES) return false;
   // A few matches at the very ends, such as the oldest and the newest jobs, say nothing about the keys between them.
   const outer = values >> 2;
   if (matches <= outer) {
     const inner = { first: ends.first.slice(outer), last: ends.last.slice(outer) };
-    if ((await sharesOf(inner, { ...contest, paths: [] }, sample.slice)).matches === 0) return false;
+    if ((await sharesOf(inner, { ...contest, ...NO_INDEXES }, sample.slice)).matches === 0) return false;
   }
   const scanned = (contest.limit * values) / matches;
   if (isShortScan(scanned, valueBytes)) return true;
@@ -258,16 +260,24 @@ interface Shares {
  * matches is used: a wrongly chosen index costs three times a scan, but a wrongly chosen scan can cost any
  * multiple.
  */
-async function sharesOf({ first, last }: SampledValues, { paths, filter }: Contest, slice: TimeSlice): Promise<Shares> {
+async function sharesOf(
+  { first, last }: SampledValues,
+  { paths, unions, filter }: Contest,
+  slice: TimeSlice,
+): Promise<Shares> {
   const isAll = last.length === 0;
   const values = isAll ? first.length : Math.min(first.length, last.length);
   const ends = isAll ? [first] : [first.slice(0, values), last.slice(0, values)];
   const rows: RowCount[] = [];
   for (const path of paths) {
     const counts: RowCount[] = [];
-    for (const end of ends) counts.push(await rowsOfValues(path, end, slice));
+    for (const end of ends)
+      if (counts.every((each) => rowsCost(each) > 0)) counts.push(await rowsOfValues(path, end, slice));
     rows.push(counts.reduce((a, b) => (rowsCost(b) < rowsCost(a) ? b : a)));
   }
+  // No value matches without a row, which saves a selective query from matching the sample.
+  const isRare = indexedPlans(paths, unions).some((plan) => sumOver(plan, (i) => rowsCost(rows[i]!)) === 0);
+  if (isRare) return { values, isAll, rows, matches: 0 };
   const matcher = new Matcher(filter);
   let matches = Infinity;
   for (const end of ends) matches = Math.min(matches, await countMatches(matcher, end, slice));
