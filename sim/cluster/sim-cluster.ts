@@ -510,6 +510,8 @@ export class SimCluster {
         ...(this.#queries && {
           indexes: { stepKeys: this.#queries.buildStepKeys },
           queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
+          // Half of the nodes begin an aggregate without a merge of partitions. Each node continues the reads of both kinds.
+          planner: { minRowsOfPartition: this.hosts.indexOf(host) % 2 === 0 ? 0 : Infinity },
         }),
         ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
         ...(this.splitTuning && { splits: this.splitTuning() }),

@@ -20,7 +20,7 @@ import { Projection } from '../../encoding/json/query/projection.ts';
 import type { AggregateRequest, AnyRequest, QueryRequest } from '../../encoding/json/query/request.ts';
 import type { TimeSlice } from '../../ports/slice.ts';
 import { BestItems } from './best-items.ts';
-import type { Plan, Sink } from './plan.ts';
+import type { GroupSink, Plan, Sink } from './plan.ts';
 import { keyDirectionOf, RankView, type Order, type Rank } from './rank.ts';
 import { SizeCollector } from './size-collector.ts';
 
@@ -178,12 +178,20 @@ export class GroupCollector implements Collects {
   examined = 0;
   readonly bound = null;
   readonly room = Infinity;
+  readonly groups: GroupSink;
   readonly #groups: Accumulator;
   readonly #matcher: Matcher;
 
   constructor(request: AggregateRequest) {
     const reader = new PathReader();
     this.#groups = new Accumulator(request, reader);
+    this.groups = {
+      valuesOf: (path) => reader.add(path),
+      addValues: () => {
+        this.examined++;
+        this.#groups.add();
+      },
+    };
     this.#matcher = new Matcher(request.filter, reader, request.ordersTimes === true);
   }
 

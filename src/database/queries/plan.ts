@@ -9,6 +9,8 @@ import type { KeyRange } from '../../base/key-ranges.ts';
 import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.ts';
 import type { Revision } from '../../base/times.ts';
 import type { ItemView } from '../../encoding/codec/versions.ts';
+import type { PathValues } from '../../encoding/json/filter/path-values.ts';
+import type { Path } from '../../encoding/json/filter/path.ts';
 import type { Engine } from '../../storage/engine/engine.ts';
 import type { Group } from '../../replication/groups/group.ts';
 import type { AnyRequest } from '../../encoding/json/query/request.ts';
@@ -113,6 +115,14 @@ export interface Sink {
   readonly bound: Rank | null;
   /** How many items the page lacks. Infinity for an aggregate. */
   readonly room: number;
+  /** Present if the sink needs no more of a match than the values at the paths of its request. */
+  readonly groups?: GroupSink;
+}
+
+export interface GroupSink {
+  valuesOf(path: Path): PathValues;
+  /** Adds a match, for which the caller has filled the `valuesOf` each path. */
+  addValues(): void;
 }
 
 export interface Candidates {

@@ -192,7 +192,7 @@ export async function openServiceLayer(
   const deliveredChanges = (): number => watches.deliveredChanges;
   const recovered = options.isStartStored === true ? null : local.recovered;
   const timelines = await Timelines.open({ ...context, recovered, deliveredChanges });
-  const planner = new IndexPlanner({ ...context, indexes, groups: context.host.groups });
+  const planner = new IndexPlanner({ ...context, ...options.tuning?.planner, indexes, groups: context.host.groups });
   const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner, indexes });
   const routed = new RoutedService({
     ...context,

@@ -92,6 +92,7 @@ export interface NodeOptions
     readonly replicaReads?: Pick<ReplicaReadsOptions, 'pageBytes'>;
     readonly pool?: Partial<ScanPoolLimits>;
     readonly queries?: Partial<StepLimits>;
+    readonly planner?: { readonly minRowsOfPartition: number };
     readonly minCleanedTtlMs?: number;
     readonly watches?: Pick<WatchesOptions, 'indexBytes'>;
     readonly indexes?: IndexTuning;

@@ -12,8 +12,9 @@ import { NULL_KEY, orderKeyEnd } from '../../../encoding/json/filter/order-key.t
 import type { Path, PathStep } from '../../../encoding/json/filter/path.ts';
 import { PLAIN_SPELLING } from '../../../encoding/json/filter/time.ts';
 import { arrayIndex } from '../../../encoding/json/pointer.ts';
-import type { AnyRequest } from '../../../encoding/json/query/request.ts';
+import type { AggregateRequest, AnyRequest } from '../../../encoding/json/query/request.ts';
 import { DISPLACED_ROW, INDEX_HEADER_BYTES, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.ts';
+import { RowFields } from '../index-reads/row-fields.ts';
 import type { Order } from '../rank.ts';
 import { allows, behind, endOfGap, type AllowedKeys } from './allowed-keys.ts';
 import { elementChoices } from './element-choices.ts';
@@ -30,18 +31,18 @@ export interface Wanted {
   readonly conditions: number;
   /** Null if any order will do. */
   readonly order: Order | null;
+  /** Null for a query, and for a branch of a union. */
+  readonly aggregate: AggregateRequest | null;
 }
 
-export function wantedOf(
-  prefix: Uint8Array,
-  { filter, ordersTimes }: Pick<AnyRequest, 'filter' | 'ordersTimes'>,
-  order: Order | null,
-): Wanted {
+export function wantedOf(prefix: Uint8Array, request: AnyRequest, order: Order | null): Wanted {
+  const { filter, ordersTimes } = request;
   return {
     prefix,
     restrictions: restrictionsOf(filter, ordersTimes === true),
     conditions: conjuncts(filter).length,
     order,
+    aggregate: request.kind === 'aggregate' ? request : null,
   };
 }
 
@@ -102,6 +103,8 @@ export class AccessPath {
   /** The number of combinations of the leading equalities. Each is a range or a subrange. */
   readonly combinations: number;
   readonly hasSubranges: boolean;
+  /** Present if an aggregate can take rows in place of their values. */
+  readonly fields: RowFields | null;
   readonly #used: readonly (readonly Restriction[])[];
   readonly #regular: Section;
   /** At most one of the two kinds is read. */
@@ -123,7 +126,7 @@ export class AccessPath {
   }
 
   /** The prefix of the query must begin with that of the index. */
-  constructor(index: Index, { prefix, restrictions, conditions, order }: Wanted, choice = 0) {
+  constructor(index: Index, { prefix, restrictions, conditions, order, aggregate }: Wanted, choice = 0) {
     const used = index.paths.map(({ canonical }) => restrictions.filter(({ path }) => path.canonical === canonical));
     const choices = index.arrayField < 0 ? [] : elementChoices(used[index.arrayField]!, index.ordersTimes);
     if (index.arrayField >= 0) used[index.arrayField] = choices.slice(choice, choice + 1);
@@ -166,6 +169,7 @@ export class AccessPath {
     this.meetsOtherKeys = prefix.length > index.prefix.length && !isNarrowed;
     const checksLaterFields = allowed.some((keys, field) => keys !== null && field > equalFields);
     this.isTight = !checksLaterFields && used.flat().filter(({ isPartial }) => !isPartial).length === conditions;
+    this.fields = aggregate && RowFields.of(this, aggregate);
   }
 
   /** Whether the access path admits at most one row of any value. */
@@ -183,6 +187,7 @@ export class AccessPath {
       return `it has a row for each element of ${name}, so the filter must test ${name} with ${tests}`;
     }
     if (this.allowed[0] !== null || (this.#isSorted && this.ordering !== 'none')) return null;
+    if (this.fields !== null && !this.meetsOtherKeys) return null;
     const first = JSON.stringify(definition.fields[0]);
     const reason = `the filter has no equality, range or prefix on its first field ${first} outside of $or`;
     return this.#isSorted ? `${reason}, and the sort does not begin with that field` : reason;

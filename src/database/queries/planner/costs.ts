@@ -6,6 +6,8 @@ import type { RowCount } from './sample.ts';
 /** An index row, and the look-up of its value. */
 const ROW_COST = 0.5;
 const VALUE_COST = 2.5;
+/** A row that an aggregate takes in place of its value waits in no batch. */
+const ENOUGH_ROW_COST = 0.25;
 /** An index over more keys than the query's also has their rows, which the planner may not count. */
 const OTHER_KEYS_FACTOR = 1.25;
 /** The rows of ties are read whole, and their number is not known. */
@@ -53,8 +55,9 @@ export interface PricedPlan {
 }
 
 /** The cost of reading all that was counted. */
-export function rowsCost({ irregular, regular, admitted }: RowCount): number {
-  return (irregular + regular) * ROW_COST + (irregular + admitted) * VALUE_COST;
+export function rowsCost({ irregular, regular, admitted, enough }: RowCount): number {
+  const values = irregular + admitted - enough;
+  return (irregular + regular - enough) * ROW_COST + values * VALUE_COST + enough * ENOUGH_ROW_COST;
 }
 
 /** A single index or a union. `reads` are the positions of its access paths in the list of all paths. */

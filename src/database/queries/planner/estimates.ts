@@ -219,7 +219,7 @@ function hasRareRivals(paths: readonly AccessPath[], { rows }: Counts): boolean 
 }
 
 function noRows(isExact: boolean): RowCount {
-  return { irregular: 0, regular: 0, admitted: 0, isExact };
+  return { irregular: 0, regular: 0, admitted: 0, enough: 0, isExact };
 }
 
 /** Scratch, used within one call. */
@@ -241,7 +241,9 @@ export async function rowsOfValues(
       const start = ownRows.start(i);
       if (!path.reaches(bytes, start)) continue;
       count.regular++;
-      if (path.admits(bytes, start)) count.admitted++;
+      if (!path.admits(bytes, start)) continue;
+      count.admitted++;
+      if (path.fields?.read(bytes, start)) count.enough++;
     }
   }
   return count;
@@ -308,12 +310,13 @@ function extrapolated(counts: Counts, { values, isAll, rows: found, matches }: S
   const keys = counts.areKeysExact ? counts.keys : Math.max(counts.keys, ...implied);
   const rows = counts.rows.map((count, i): RowCount => {
     if (count.isExact) return count;
-    const estimate = (kind: 'irregular' | 'regular' | 'admitted'): number =>
+    const estimate = (kind: 'irregular' | 'regular' | 'admitted' | 'enough'): number =>
       Math.max(count[kind], (found[i]![kind] * keys) / values);
     return {
       irregular: estimate('irregular'),
       regular: estimate('regular'),
       admitted: estimate('admitted'),
+      enough: estimate('enough'),
       isExact: true,
     };
   });

@@ -11,7 +11,8 @@ import type { Index } from '../../commands/index-rows.ts';
 import type { Engine } from '../../../storage/engine/engine.ts';
 import type { Indexes } from '../../indexes/indexes.ts';
 import { indexNotFound } from '../../index-catalog/index-definitions.ts';
-import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.ts';
+import type { IndexCandidatesOptions } from '../index-reads/index-candidates.ts';
+import { openIndex } from '../index-reads/partition-candidates.ts';
 import { UnionCandidates } from '../index-reads/union-candidates.ts';
 import {
   scanPlanOf,
@@ -101,7 +102,7 @@ export class IndexPlanner implements Planner {
 
   open(index: IndexPlan, read: PlanRead): Candidates {
     if (index.union !== undefined) return new UnionCandidates(this.#options, index.union, read);
-    return new IndexCandidates(this.#options, index, read, index instanceof LocalIndexPlan ? index.path : null);
+    return openIndex(this.#options, index, read, index instanceof LocalIndexPlan ? index.path : null);
   }
 
   async #chooseOrRefuse(planning: Planning): Promise<Choice> {

@@ -39,8 +39,10 @@ export interface SampleOptions {
 export interface RowCount {
   irregular: number;
   regular: number;
-  /** The regular rows whose values are read. */
+  /** The regular rows that the filter allows. */
   admitted: number;
+  /** The admitted rows that an aggregate takes in place of their values. */
+  enough: number;
   /** False if the counts are only lower bounds. */
   isExact: boolean;
 }
@@ -93,7 +95,7 @@ export class Sample {
 
   /** The ranges must have no rows of other keys. */
   async countRows(path: AccessPath, max: number): Promise<RowCount> {
-    const count = { irregular: 0, regular: 0, admitted: 0, isExact: true };
+    const count = { irregular: 0, regular: 0, admitted: 0, enough: 0, isExact: true };
     let gapRows = 0;
     for (const range of path.ranges) {
       const { start, end, indexPrefix, constants } = range;
@@ -103,6 +105,7 @@ export class Sample {
         else if (skipScan === null || skipScan.visit(row, null)) {
           count.regular++;
           count.admitted++;
+          if (path.fields?.read(row.key, row.keyStart)) count.enough++;
         } else if (path.reaches(row.key, row.keyStart)) count.regular++;
         else gapRows++;
         return (count.isExact = count.irregular + count.regular < max && gapRows < GAP_ROWS_PER_ROW * max);

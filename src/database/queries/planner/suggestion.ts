@@ -77,7 +77,8 @@ class HypotheticalRows {
     const irregular = Math.min(max, found.irregular * factor);
     const regular = Math.min(max - irregular, found.regular * factor);
     const admitted = regular === 0 ? 0 : (regular * found.admitted) / found.regular;
-    return { irregular, regular, admitted, isExact: rows * factor < max };
+    const enough = admitted === 0 ? 0 : (admitted * found.enough) / found.admitted;
+    return { irregular, regular, admitted, enough, isExact: rows * factor < max };
   }
 }
 

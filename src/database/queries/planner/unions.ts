@@ -52,7 +52,7 @@ function usablePaths(indexes: readonly Index[], { own, filter }: OrBranch, { req
   const wanted = wantedOf(Buffer.from(request.prefix), { ...request, filter }, order ?? []);
   return indexes
     .filter(({ paths }) => paths.some(({ canonical }) => restricted.has(canonical)))
-    .flatMap((index) => AccessPath.all(index, wanted))
+    .flatMap((index) => AccessPath.all(index, { ...wanted, aggregate: null }))
     .filter(({ misfit, allowed }) => misfit === null && allowed[0] !== null);
 }
 

@@ -3,11 +3,13 @@
 // their format (README.md) must never change.
 
 import { copyBytes } from '../../../base/bytes.ts';
+import type { ByteWriter } from '../../codec/items/byte-writer.ts';
+import { BACKSLASH, MINUS, POINT, QUOTE, SPACE, ZERO as DIGIT_ZERO } from '../../codec/json-scan.ts';
 import { operandText, type Operand } from './filter.ts';
 import { NumberParts } from '../../codec/number-parts.ts';
 import type { PathValues } from './path-values.ts';
 import { unescapeInto } from './strings.ts';
-import { mayBeTime, OrderedText, PLAIN_SPELLING } from './time.ts';
+import { ISO_BYTES, mayBeTime, OrderedText, PLAIN_SPELLING } from './time.ts';
 import { compareValues, Rank, rankAt } from './values.ts';
 
 /** How many bytes of a string, or digits of a number, a key holds. */
@@ -17,7 +19,12 @@ export const MIN_CUT_KEY_BYTES = MAX_ORDERED_LENGTH / 2;
 /** The buffer space that writing one key may need. */
 export const MAX_ORDER_KEY_BYTES = MAX_ORDERED_LENGTH + 2;
 
-const BACKSLASH = 0x5c;
+const LETTER_Z = 0x5a;
+/** In WTF-8, a lone surrogate begins with the first byte, and at least the second. */
+const SURROGATE_LEAD = 0xed;
+const MIN_SURROGATE_SECOND = 0xa0;
+/** A `$min` or `$max` is charged for a longer text, and the stored number may have a short one with an exponent. */
+const MAX_NUMBER_TEXT_BYTES = 32;
 
 const NULL = 0x10;
 const FALSE = 0x20;
@@ -134,6 +141,60 @@ export function operandKey(operand: Operand, ordersTimes: boolean): Uint8Array {
 export function keyOfInstant(key: Uint8Array): Uint8Array {
   const text = key[0] === STRING ? String.fromCharCode(...key.subarray(1, -1).map((byte) => byte - 1)) : '';
   return OrderedText.ofTime(text) === null ? key : operandKey(text, true);
+}
+
+/** True for the ascending key of each time, and for those of a few other strings. */
+export function isKeyOfTime(key: Uint8Array, at: number, end: number): boolean {
+  return (
+    key[at] === STRING && at + ISO_BYTES < end && key[at + ISO_BYTES] === LETTER_Z + 1 && key[at + 5] === MINUS + 1
+  );
+}
+
+/**
+ * Appends the JSON text of the ascending key `key[at .. end)`. A time gets its ordered text, and a container is `{}`.
+ * Returns false for a cut key, a string that needs an escape, and a long number.
+ */
+export function writeJsonOfKey(key: Uint8Array, at: number, end: number, json: ByteWriter): boolean {
+  const tag = key[at];
+  if (tag === STRING) return end - at < MAX_ORDER_KEY_BYTES && writeJsonOfString(key, at, end, json);
+  if (tag === NEGATIVE || tag === POSITIVE) return writeJsonOfNumber(key, at, end, json);
+  json.ascii(tag === NULL ? 'null' : tag === ZERO ? '0' : tag === TRUE ? 'true' : tag === FALSE ? 'false' : '{}');
+  return true;
+}
+
+function writeJsonOfString(key: Uint8Array, at: number, end: number, json: ByteWriter): boolean {
+  const out = json.room(end - at);
+  let to = json.length;
+  out[to++] = QUOTE;
+  for (let i = at + 1; i < end - 1; i++) {
+    const byte = (out[to++] = key[i]! - 1);
+    if (byte < SPACE || byte === QUOTE || byte === BACKSLASH) return false;
+    if (byte === SURROGATE_LEAD && key[i + 1]! - 1 >= MIN_SURROGATE_SECOND) return false;
+  }
+  out[to++] = QUOTE;
+  json.length = to;
+  return true;
+}
+
+function writeJsonOfNumber(key: Uint8Array, at: number, end: number, json: ByteWriter): boolean {
+  const inversion = key[at] === NEGATIVE ? 0xff : 0;
+  // The marker of a wide magnitude reads as one that is far too large.
+  const magnitude = (key[at + 1]! ^ inversion) - 0x80;
+  const digits = 2 * (end - at - 3) + (key[end - 1] === inversion ? 0 : 1);
+  // Digit 0 is the first digit of the key. Zeros fill the places between the digits and the point.
+  const first = Math.min(0, magnitude - 1);
+  const last = Math.max(digits, magnitude);
+  if (last - first + '-.'.length > MAX_NUMBER_TEXT_BYTES) return false;
+  const out = json.room(MAX_NUMBER_TEXT_BYTES);
+  let to = json.length;
+  if (inversion !== 0) out[to++] = MINUS;
+  for (let i = first; i < last; i++) {
+    if (i === magnitude) out[to++] = POINT;
+    const half = i < 0 || i >= digits ? 1 : ((key[at + 2 + (i >> 1)]! ^ inversion) >> (i & 1 ? 0 : 4)) & 0x0f;
+    out[to++] = DIGIT_ZERO + half - 1;
+  }
+  json.length = to;
+  return true;
 }
 
 /** The offset after the ascending key that begins at `at`. */

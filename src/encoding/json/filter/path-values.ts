@@ -82,7 +82,7 @@ export class PathValues {
     return this.#arrays[array * ARRAY_FIELDS + 3]!;
   }
 
-  // Only PathReader calls the methods below.
+  // The methods below are for PathReader, and for index rows that stand in for a value.
 
   release(): void {
     if (this.#spans.length > MAX_KEPT_NUMBERS) this.#spans = new Int32Array(MAX_KEPT_NUMBERS);

@@ -10,7 +10,7 @@ import { compareStrings, hasEscapes, unescapeInto } from './strings.ts';
 
 /** The date and the time of day, without a fraction. */
 export const SECONDS_BYTES: number = '2027-01-09T10:00:00'.length;
-const ISO_BYTES = '2027-01-09T10:00:00.000Z'.length;
+export const ISO_BYTES: number = '2027-01-09T10:00:00.000Z'.length;
 const MIN_TIME_BYTES = SECONDS_BYTES + 1;
 const MAX_TIME_BYTES = 64;
 /** Precedes the further decimals. UTF-8 has no such byte, so no other string has the ordered text of a time. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.ts';
 import type { IndexDefinitionJson } from '../../../../src/base/query-json.ts';
 import { parseAggregate } from '../../../../src/encoding/json/query/parse-request.ts';
@@ -13,17 +13,26 @@ const FIELDS = ['a', 'b', 'c.d', 't', '$.t[1]'];
 const LONG = 'k'.repeat(1030);
 const LONG_TEXTS = ['', 'a', 'b'].map((end) => `"${'a'.repeat(256)}${end}"`);
 
+/** An order key loses the spelling of these values, or some of their content. */
+const RESPELLED = [
+  ...['-0', '-0.0', '100', '1e2', '0.05', '5E-2', '-12.5', '-125e-1', '1234567890123456789', '1e29', '1e31', '-1e-130'],
+  ...['""', '"\\u0061"', '"\\""', '"\\n"', '"\\/"', '"\\ud83d"', '"\\ud83d\\ude00"', '"😀"', '"한"'],
+  ...['T10:00:00Z', 'T10:00:00.000Z', 'T10:00:00.0001z', 'T23:00:00-11:00', ' 10:00:00Z', 'T10:00:00', ''].map(
+    (time) => `"2027-01-09${time}"`,
+  ),
+];
+
 /** Values, indexes and queries from so few scalars that they often meet. */
 class Cases {
   readonly #random: SimRandom;
   readonly #scalars: readonly string[];
 
-  constructor(seed: number) {
+  constructor(seed: number, more: readonly string[] = []) {
     this.#random = new SimRandom(seed);
     const odd = Array.from({ length: 3 }, () =>
       this.pick(ALL_VALUES.slice(3, -2).filter((text) => !/^-?10?e\d{3}/.test(text))),
     );
-    this.#scalars = ['null', 'true', '1', '1.0', '2', '"a"', ...LONG_TEXTS, ...odd];
+    this.#scalars = ['null', 'true', '1', '1.0', '2', '"a"', ...LONG_TEXTS, ...odd, ...more];
   }
 
   pick<T>(items: readonly T[]): T {
@@ -68,6 +77,24 @@ class Cases {
     const branches = indexes.map(({ fields }) => fields.filter((field, i) => i === 0 || field.endsWith('[]')));
     const or = `"$or":[${branches.map((fields) => `{${fields.map(conditionOn).join()}}`).join()}]`;
     return `"prefix":"p:a:","filter":{${[...this.#some(FIELDS, this.pick([0, 0, 1])).map(conditionOn), or].join()}}`;
+  }
+
+  /** An aggregate whose paths are all fields of the index. */
+  aggregate({ fields }: IndexDefinitionJson): string {
+    const paths = fields.map((field) => field.replace('[]', ''));
+    const cuts = [{}, {}, { chars: this.pick([1, 10, 19, 20]) }, { step: this.pick([0.1, 7]) }];
+    const groupBy = this.#some(paths, this.#random.below(paths.length + 1));
+    const results = paths
+      .filter((path) => !groupBy.includes(path) && this.#random.below(3) > 0)
+      .flatMap((path) => [{ $sum: path }, { $avg: path }, { $min: path }, { $max: path }, { $quantile: path, q: 0.5 }]);
+    const filter = fields
+      .filter((field) => field.endsWith('[]') || this.#random.below(3) === 0)
+      .map((field) => `"${field.replace('[]', '')}":${this.#condition(field.endsWith('[]'))}`);
+    return [
+      `"prefix":"${this.pick(['p:', 'p:a:'])}","filter":{${filter.join()}}`,
+      `"groupBy":${JSON.stringify(groupBy.map((path) => ({ path, ...this.pick(cuts) })))}`,
+      `"compute":${JSON.stringify(Object.fromEntries(results.map((result, i) => [`r${i}`, result])))}`,
+    ].join();
   }
 
   sort({ fields }: IndexDefinitionJson): string[] {
@@ -125,7 +152,7 @@ async function trial(cases: Trial['cases'], nodes: number): Promise<Trial> {
   const world = await QueryWorld.start(nodes, {
     replicationFactor: 1,
     ...ROOMY,
-    tuning: { ...ROOMY.tuning, queries: { stepKeys: 3 } },
+    tuning: { ...ROOMY.tuning, queries: { stepKeys: 3 }, planner: { minRowsOfPartition: nodes > 1 ? 0 : Infinity } },
     blockCacheSizeBytes: nodes > 1 ? 16 << 10 : 1 << 20,
   });
   const keys = Array.from({ length: 90 }, (_, i) => cases.key(i));
@@ -186,6 +213,31 @@ async function compare({ world, cases, definitions, served }: Trial, isUnion = f
   return isUnion && pages[0]!.plan.indexes === undefined ? 0 : keys.length;
 }
 
+/** Compares an aggregate of an index's fields with a scan. Returns how many of its matches had no look-up. */
+async function compareAggregate({ world, definitions }: Trial, cases: Cases, lookups: () => number): Promise<number> {
+  const name = cases.pick(Object.keys(definitions));
+  const members = cases.aggregate(definitions[name]!);
+  const answerBy = (index: string): Promise<string> =>
+    world.run(world.service.query(parseAggregate(Buffer.from(`{${members},"index":${index}}`)), {})).then(
+      (answer) => Buffer.from(answer).toString(),
+      (error: CairnError) => error.code,
+    );
+  const before = lookups();
+  const answer = await answerBy(`"${name}"`);
+  const looked = lookups() - before;
+  if (answer === 'index_refused') return 0;
+  // JSON.parse would hide the spelling of numbers.
+  const groupsOf = (text: string): string => /"groups":\[.*\]/s.exec(text)?.[0] ?? text;
+  assert.equal(groupsOf(answer), groupsOf(await answerBy('false')), `${JSON.stringify(definitions[name])} ${members}`);
+  return Math.max(0, Number(/"examined":(\d+)/.exec(answer)?.[1] ?? 0) - looked);
+}
+
+/** Returns a function that counts the values which reads of an index have looked up. */
+function watchLookups(t: TestContext, { nodes }: QueryWorld): () => number {
+  const spies = nodes.map(({ engine }) => t.mock.method(engine, 'lookupMany').mock);
+  return () => spies.flatMap(({ calls }) => calls).reduce((sum, call) => sum + call.arguments[0].length, 0);
+}
+
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 
 for (const [seed, nodes, rounds] of [
@@ -197,6 +249,17 @@ for (const [seed, nodes, rounds] of [
     let found = 0;
     for (let round = 0; round < rounds; round++) found += await compare(setting);
     assert.ok(found > rounds, `only ${found} keys were found`);
+  });
+}
+
+for (const nodes of [1, 2]) {
+  test(`random aggregates of index rows give the groups of a scan: ${nodes} nodes`, async (t) => {
+    const cases = new Cases(FIRST_SEED + nodes, RESPELLED);
+    const setting = await trial(cases, nodes);
+    const lookups = watchLookups(t, setting.world);
+    let unread = 0;
+    for (let round = 0; round < 80 / nodes; round++) unread += await compareAggregate(setting, cases, lookups);
+    assert.ok(unread > 40, `only ${unread} matches were counted by their rows`);
   });
 }
 
