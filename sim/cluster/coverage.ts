@@ -144,6 +144,7 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
     marks: [
       'queries answered by an index',
       'aggregates answered by an index',
+      'timestamps at which the index rows of a source were checked',
       'answers of an index compared with a scan',
       'answers of an index about the past',
       'answers of an index for $elemMatch',
@@ -212,6 +213,7 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'linearizable list of versions of a mirror',
       'states of a watch of a mirror',
       'queries of a mirror answered by an index',
+      'timestamps at which the index rows of a mirror were checked',
       'copies after an absence',
       'crashes amid a copy',
       'planned promotions',

@@ -168,6 +168,8 @@ export const MUTATIONS = {
   'txn-append-ignores-locks': 'an append writes a key that a transaction has locked, or into a locked range',
   'txn-range-ignores-intents': 'a range is checked although an intent has locked one of its keys',
   'txn-range-lock-not-stored': 'only the leader that has appended an intent knows its ranges',
+  'txn-index-rows-deleted-at-end':
+    'a resolve deletes the index rows of the old value at its own revision, above the commit',
   'txn-range-misses-applied': 'the check of a range misses the rows that are applied during its scan',
   'txn-range-misses-unapplied': "the check of a range misses the leader's unapplied rows",
   'txn-range-misses-deletes': 'the check of a range skips tombstones',

@@ -157,7 +157,7 @@ export class IndexRowChecker {
 }
 
 /** The keys of the rows, in the form of a `Row`. */
-function indexRowsOf(index: Index, { key, payload, isJson }: LiveRow): string[] {
+export function indexRowsOf(index: Index, { key, payload, isJson }: LiveRow): string[] {
   if (!isJson || !key.startsWith(Buffer.from(index.prefix).toString('latin1'))) return [];
   const value = Buffer.from(payload);
   const rows = new IndexRows().fill(index, bytesOf(key), value, 0, value.length);
@@ -169,6 +169,6 @@ function bytesOf(key: string): Buffer {
   return Buffer.from(key, 'latin1');
 }
 
-function idOf(row: string): number {
+export function idOf(row: string): number {
   return bytesOf(row.slice(0, 4)).readUInt32BE(0);
 }

@@ -95,24 +95,24 @@ function rowsOf(data: Uint8Array, entryRevision: number): Row[] {
   const rows: Row[] = [];
   while (reader.next()) {
     const { namespace, revision, keyStart, recordStart, recordLength } = reader;
-    const payloadStart = recordPayloadStart(data, recordStart, recordLength);
-    const userKey = userKeyOf(
-      namespace,
-      bytes.subarray(keyStart, recordStart),
-      bytes.subarray(recordStart, recordStart + recordLength),
-    );
-    rows.push({
-      namespace,
-      key: bytes.toString('latin1', keyStart, recordStart),
-      revision,
-      payload: isTombstone(data, recordStart) ? null : bytes.toString('utf8', payloadStart, recordStart + recordLength),
-      isJson: recordContentType(data, recordStart) === '',
-      expiresAt: recordExpiresAt(data, recordStart) || Infinity,
-      ...(hasEtcdFields(data, recordStart) && { etcd: recordEtcdFields(data, recordStart) }),
-      ...(userKey && { userKey: Buffer.from(userKey) }),
-    });
+    const record = bytes.subarray(recordStart, recordStart + recordLength);
+    rows.push(rowOf(namespace, bytes.subarray(keyStart, recordStart), revision, record));
   }
   return rows;
+}
+
+export function rowOf(namespace: number, key: Buffer, revision: number, record: Buffer): Row {
+  const userKey = userKeyOf(namespace, key, record);
+  return {
+    namespace,
+    key: key.toString('latin1'),
+    revision,
+    payload: isTombstone(record, 0) ? null : record.toString('utf8', recordPayloadStart(record, 0, record.length)),
+    isJson: recordContentType(record, 0) === '',
+    expiresAt: recordExpiresAt(record, 0) || Infinity,
+    ...(hasEtcdFields(record, 0) && { etcd: recordEtcdFields(record, 0) }),
+    ...(userKey && { userKey: Buffer.from(userKey) }),
+  };
 }
 
 function userKeyOf(namespace: number, key: Buffer, record: Buffer): Uint8Array | null {

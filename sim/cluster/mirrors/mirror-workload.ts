@@ -1,3 +1,4 @@
+import { checkStoredRows } from '../../checkers/queries/stored-rows.ts';
 import type { Prng } from '../../prng.ts';
 import { revisionToMs } from '../../../src/base/times.ts';
 import { MARK } from '../../checkers/encrypted-disks.ts';
@@ -90,6 +91,7 @@ export class MirrorWorkload {
         this.#repeat(() => watcher.watch(this.#anySite(0.8), this.#prng.between(300, 4000))),
       ),
       ...(this.#shape.hasIndexes ? [this.#repeat(() => this.#changeIndex(), 3000)] : []),
+      ...(this.#shape.hasIndexes ? [this.#repeat(() => this.#checkRows(), 1000)] : []),
       ...(users === null ? [] : [this.#repeat(() => users.change(), 1500)]),
     ]);
   }
@@ -191,6 +193,10 @@ export class MirrorWorkload {
       async ({ indexes }) => (isRemoval ? indexes.remove(name) : indexes.create(name, { prefix, fields: ['color'] })),
       INDEX_TIMEOUT_MS,
     );
+  }
+
+  #checkRows(): Promise<unknown> {
+    return this.#world.clients.ask(this.#anySite(0.8), (node) => checkStoredRows(node, this.#world.reached));
   }
 
   #anySite(mirrorShare: number): Site {

@@ -5,6 +5,7 @@
 // of a site do not, and go through `run`.
 
 import assert from 'node:assert/strict';
+import { checkStoredRows } from '../../checkers/queries/stored-rows.ts';
 import { Prng } from '../../prng.ts';
 import type { PromotionJson } from '../../../src/base/promotion-json.ts';
 import type { NodeOptions } from '../../../src/server/node/node-options.ts';
@@ -332,6 +333,7 @@ export class MirrorWorld implements ClientWorld {
           await this.run(this.insist('the mirror serves', () => clients.read(mirror, each, prefix)));
       }
     }
+    for (const node of this.sites.flatMap(({ nodes }) => nodes)) await this.run(checkStoredRows(node, this.reached));
     this.checker.check(this.#branches());
   }
 

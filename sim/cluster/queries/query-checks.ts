@@ -9,7 +9,9 @@ import { checkFilteredRun, type FilteredRun } from '../../checkers/queries/filte
 import { IndexRowChecker, setsIn, type StoredSet } from '../../checkers/queries/index-rows.ts';
 import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.ts';
 import { RowHistory } from '../../checkers/queries/row-history.ts';
+import { checkStoredRows } from '../../checkers/queries/stored-rows.ts';
 import { WrittenEntries, type Row, type WrittenEntry } from '../../checkers/queries/written-entries.ts';
+import type { Running } from '../host.ts';
 import type { DocumentWrites } from './document-writes.ts';
 import type { IndexChanges } from './index-changes.ts';
 import type { QueryWorld } from './query-world.ts';
@@ -47,6 +49,7 @@ export class QueryChecks {
     for (const [name, { prefix, fields }] of indexes.wanted) {
       await this.#until('liveness', () => this.#unanswered(prefix, name, fields));
     }
+    for (const { running } of world.cluster.hosts) if (running !== null) await this.checkStoredRows(running);
     this.#checkAnswers();
     const sets = (): StoredSet[] => setsIn(this.#logOf(({ host }) => host.meta));
     const checkers = Array.from({ length: world.cluster.groups }, (_, i) => new IndexRowChecker(i, sets));
@@ -59,6 +62,12 @@ export class QueryChecks {
     for (const name of Array.from(indexes.wanted.keys())) await indexes.remove(name);
     await this.#checkRows(checkers);
     for (const each of checkers) world.reached.count('index builds that changed their leader', each.handedOverBuilds);
+  }
+
+  /** This may run beside faults and writes. A node that fails meanwhile is not checked. */
+  async checkStoredRows(running?: Running): Promise<void> {
+    const { world } = this.#options;
+    await world.ask('a check of rows', (_, { node }) => checkStoredRows(node, world.reached), running);
   }
 
   waitForBuilds(): Promise<void> {

@@ -13,6 +13,7 @@ import { Querying, withMembers } from './querying.ts';
 const WRITE_PAUSE_MS = 25;
 const QUESTION_PAUSE_MS = 50;
 const FILTERED_WRITE_PAUSE_MS = 400;
+const ROW_CHECK_PAUSE_MS = 1000;
 const CALM_PAUSE_FACTOR = 5;
 const ASKERS = 3;
 /** The pause between two pages, during which an index may be removed. */
@@ -83,6 +84,7 @@ export class QueryWorkload {
       ...clients(writers, WRITE_PAUSE_MS, () => this.#writes.sendAny()),
       ...clients(ASKERS, QUESTION_PAUSE_MS, () => this.#askAny()),
       ...clients(1, FILTERED_WRITE_PAUSE_MS, () => this.#writeByFilter()),
+      ...clients(1, ROW_CHECK_PAUSE_MS, () => this.checks.checkStoredRows()),
     ]).catch((error: unknown) => this.#world.scheduler.fail(error));
   }
 

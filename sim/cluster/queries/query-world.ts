@@ -59,8 +59,8 @@ export class QueryWorld {
   async ask<T>(
     what: string,
     call: (service: Service, running: Running) => Promise<T | CairnError>,
+    running: Running | null = this.anyNode(),
   ): Promise<T | CairnError | null> {
-    const running = this.anyNode();
     if (running === null) return this.scheduler.sleep(5).then(() => null);
     const asked = arriving(running, async () => call(serviceOf(running), running)).catch((error: unknown) => {
       if (error instanceof CairnError) return error;

@@ -4,6 +4,7 @@
 // to find all such keys. The writer then drops it, has them read, and evaluates again.
 
 import { copyBytes } from '../../base/bytes.ts';
+import { bugPlanted } from '../../base/mutations.ts';
 import type { Revision } from '../../base/times.ts';
 import { indexRowPayload, IndexRows, isSpelledRow, type Index } from '../commands/index-rows.ts';
 import { IndexSet } from '../commands/index-set.ts';
@@ -155,7 +156,7 @@ export class IndexChanges implements IndexUpkeep {
   }
 
   #delete(rows: RowWriter, bytes: Uint8Array, start: number, end: number, own: Revision): void {
-    rows.deleteDerived(INDEXES, bytes, start, end, own);
+    rows.deleteDerived(INDEXES, bytes, start, end, bugPlanted('txn-index-rows-deleted-at-end') ? 0 : own);
     this.#count(bytes, start);
   }
 

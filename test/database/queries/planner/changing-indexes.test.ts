@@ -115,9 +115,7 @@ test('a row that has outlived its value does not bring its key a second time', a
     0,
     record.length,
   );
-  const count = async (): Promise<number> =>
-    (await world.run(aggregate(world.service, { ...KIND_1, index: 'kind' }))).groups[0]!.count;
-  assert.equal(await count(), 10);
+  assert.equal((await world.run(query(world.service, { ...KIND_1, index: 'kind' }))).items.length, 10);
 });
 
 test('a queue finds its head behind the rows of finished jobs, and a job that comes back among them', async () => {

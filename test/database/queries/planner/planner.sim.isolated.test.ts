@@ -67,7 +67,15 @@ test('the index with the fewest rows wins, and a scan where the filter keeps mos
   const countBy = async (filter: Filter): Promise<unknown> =>
     (await world.run(aggregate(world.service, { prefix, filter }))).plan;
   assert.deepEqual(await countBy({ status: 'open' }), { index: 'status', examined: 240 });
-  assert.deepEqual(await countBy({ n: { $gt: 300 } }), { index: null, examined: COUNT });
+  assert.deepEqual(await countBy({ n: { $gt: 300 }, total: { $ne: -1 } }), { index: null, examined: COUNT });
+});
+
+test('an index wins with any number of rows if an aggregate needs no value', async () => {
+  const planBy = async (filter: Filter, ...groupBy: string[]): Promise<unknown> =>
+    (await world.run(aggregate(world.service, { prefix, filter, groupBy }))).plan;
+  assert.deepEqual(await planBy({ n: { $gt: 300 } }), { index: 'n', examined: COUNT - 301 });
+  assert.deepEqual(await planBy({}, 'status', 'n'), { index: 'status', examined: COUNT });
+  assert.deepEqual(await planBy({ n: { $gt: 300 } }, 'user'), { index: null, examined: COUNT });
 });
 
 test('an only index wins with few rows even if all keys match, and loses with many', async () => {

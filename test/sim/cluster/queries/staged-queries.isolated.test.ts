@@ -3,6 +3,7 @@ import { afterEach, mock, test } from 'node:test';
 import { watchFailpoints } from '../../../../src/base/failpoints.ts';
 import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.ts';
 import { AdoptStep } from '../../../../src/database/schemas/adopt-step.ts';
+import { holdsUnlike } from '../../../base/holds-unlike.ts';
 import { hold, holdResolves, reset } from '../../../database/indexes/index-world.ts';
 import { FilteredWriter } from '../../../../sim/cluster/queries/filtered-writing.ts';
 import { Prng } from '../../../../sim/prng.ts';
@@ -60,6 +61,15 @@ test('Rule rows-with-their-value: a query at the commit of a transaction finds i
     const at = await staged.store({ [staged.keysOf(1, 1)[0]!]: OPEN, [staged.keysOf(0, 1)[0]!]: OPEN });
     assert.ok(await staged.query({ filter: OPEN, index: 'i', at }));
   }));
+
+test('Rule no-row-outlives-its-value: a transaction deletes the rows of the old values at its commit', () => {
+  const scene: Scene = async (staged) => {
+    const keys = [staged.keysOf(1, 1)[0]!, staged.keysOf(0, 1)[0]!];
+    await staged.build('status');
+    for (const value of [OPEN, PAID]) await staged.store(Object.fromEntries(keys.map((key) => [key, value])));
+  };
+  return holdsUnlike('txn-index-rows-deleted-at-end', () => check(1, scene), /no-row-outlives-its-value/);
+});
 
 test('Rule rows-with-their-value: an index has the value of a transaction that had its lock before the build', () =>
   check(
