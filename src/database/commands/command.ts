@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.ts';
 import type { Revision } from '../../base/times.ts';
 import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.ts';
 import type { StoredVersion } from '../../encoding/codec/versions.ts';
-import type { PatchFormat } from '../../encoding/json/parse-patch.ts';
+import type { ParsedPatch, PatchFormat } from '../../encoding/json/parse-patch.ts';
 import type { Condition } from './condition.ts';
 import type { Key } from './key.ts';
 import type { ReadRange } from './state.ts';
@@ -44,6 +44,8 @@ export interface Patch extends Idempotent {
   /** The update creates an absent key. */
   readonly upsert?: boolean;
   readonly patch: Uint8Array;
+  /** Saves parsing `patch` for each of many keys. Its bytes must stay valid. Other nodes do not get it. */
+  readonly parsed?: ParsedPatch;
   /** Null leaves the expiry of the key as it is. */
   readonly expiry: Expiry | null;
   readonly condition: Condition | null;

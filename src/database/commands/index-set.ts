@@ -1,4 +1,5 @@
 import { startsWith } from '../../base/bytes.ts';
+import { PathReader } from '../../encoding/json/filter/path-reader.ts';
 import { Index, type IndexDefinition } from './index-rows.ts';
 
 /** The indexes over all keys that begin with `prefix` and with no longer prefix of an index. */
@@ -22,6 +23,10 @@ export class IndexSet {
   /** Takes unchanged indexes from `before`, as they are compiled. */
   constructor(definitions: readonly IndexDefinition[] = [], before?: IndexSet) {
     this.all = definitions.map((each) => before?.find(each.id) ?? new Index(each));
+    for (const alike of Map.groupBy(this.all, (each) => `${each.ordersTimes} ${each.definition.prefix}`).values()) {
+      const reader = new PathReader(alike[0]!.ordersTimes);
+      for (const index of alike) index.shared = index.fieldsIn(reader);
+    }
     this.copies = new Set(this.all.map(({ ordersTimes }) => ordersTimes)).size > 1 ? 2 : 1;
     this.#byId = new Map(this.all.map((index) => [index.id, index]));
     const byId = this.all.toSorted((a, b) => a.id - b.id);

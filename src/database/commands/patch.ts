@@ -1,5 +1,6 @@
 import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors.ts';
 import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
+import { OPEN_BRACE } from '../../encoding/codec/json-scan.ts';
 import { parsePatch } from '../../encoding/json/parse-patch.ts';
 import { WorkBudget } from '../../encoding/json/work-budget.ts';
 import { applyChange, staleRowsOf } from './apply-change.ts';
@@ -38,14 +39,15 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
     try {
       const before = version === null ? null : contentOf(version);
       budget.allowFor(Math.max(before?.value.length ?? 0, patch.patch.length));
-      const after = budget.run(() =>
-        patchedContent(patch, parsePatch(patch.format, patch.patch), before, limits.maxValueBytes),
-      );
+      const parsed = patch.parsed ?? budget.run(() => parsePatch(patch.format, patch.patch));
+      const after = budget.run(() => patchedContent(patch, parsed, before, limits.maxValueBytes));
       // A patch that only renews the expiry leaves the value as it is.
       const violation = after.value === before?.value ? null : state.violation(key, after);
       if (violation !== null) return violation;
       const expiresAt = expiryOf(after, revision, state);
-      applyChange(rows, state, key, after, expiresAt, staleRowsOf(key, version), revision);
+      const keepsRest = before?.value[0] === OPEN_BRACE && before.expiresAt === expiresAt;
+      const value = { ...after, madeBy: keepsRest ? parsed : null };
+      applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision);
       return { revision };
     } catch (error) {
       return errorOrThrow(error);

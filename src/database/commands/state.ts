@@ -2,6 +2,7 @@ import type { ClockSteps } from '../../base/clock-steps.ts';
 import type { CairnError } from '../../base/errors.ts';
 import type { KeyRange } from '../../base/key-ranges.ts';
 import type { Revision } from '../../base/times.ts';
+import type { ParsedPatch } from '../../encoding/json/parse-patch.ts';
 import type { RowWriter } from '../../replication/groups/rows.ts';
 import { recordPayloadStart } from '../../storage/lsm/record.ts';
 import type { Index } from './index-rows.ts';
@@ -143,6 +144,8 @@ export interface ValueToStore {
   readonly contentType: string;
   /** Null if the write keeps the key's expiry. */
   readonly expiry?: object | null;
+  /** Present if this patch has made the value from the stored object, and the expiry stays the same. */
+  readonly madeBy?: Pick<ParsedPatch, 'mayChange'> | null;
 }
 
 export interface Version {

@@ -185,7 +185,7 @@ export class FilteredWriteStep {
       matcher?.matches(text.bytes, text.start(value), text.end(value)) === false
         ? { isSpared: true }
         : { patchFailure: this.#patchFailure(text, value) };
-    return parseMatchPage(json, check, isOverBudget);
+    return parseMatchPage(json, this.#mergePatch === null ? 0 : Infinity, check, isOverBudget);
   }
 
   #patchFailure(text: JsonText, value: number): string | undefined {

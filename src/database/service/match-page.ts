@@ -25,9 +25,17 @@ export interface MatchPage {
 
 type ValueCheck = (text: JsonText, value: number) => Pick<Match, 'patchFailure' | 'isSpared'>;
 
-/** The page ends early if `isOverBudget` returns true after a match. */
-export function parseMatchPage(json: Uint8Array, check: ValueCheck, isOverBudget: () => boolean): MatchPage {
-  const text = new JsonText(json);
+/** The page, its items and each item. */
+const LEVELS_ABOVE_VALUES = 3;
+
+/** `check` may look this many `levels` into a value. The page ends early if `isOverBudget` returns true after a match. */
+export function parseMatchPage(
+  json: Uint8Array,
+  levels: number,
+  check: ValueCheck,
+  isOverBudget: () => boolean,
+): MatchPage {
+  const text = new JsonText(json, LEVELS_ABOVE_VALUES + levels);
   const items = text.children(memberOf(text, 0, 'items')!);
   const matches: Match[] = [];
   for (const item of items) {

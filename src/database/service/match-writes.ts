@@ -11,6 +11,7 @@
 import { CairnError, errorOrThrow, isVerdict, type ErrorCode } from '../../base/errors.ts';
 import type { KeyFailure } from '../../base/filtered-write-json.ts';
 import type { Revision } from '../../base/times.ts';
+import { parsePatch } from '../../encoding/json/parse-patch.ts';
 import { sleep } from '../../ports/backoff.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Delete, Outcome, Patch, SessionCall } from '../commands/command.ts';
@@ -36,8 +37,8 @@ export interface WriteContext {
 /** Returns the session slot of a key's first write. Its second write takes the next slot. */
 export type SlotOf = (match: Match) => Pick<SessionCall, 'client' | 'slot' | 'sequence'>;
 
-/** Bounds the delay of other clients' writes. */
-const CONCURRENT_WRITES = 64;
+/** These writes share their commits. Their number and the bytes of a page bound the delay of other clients' writes. */
+const CONCURRENT_WRITES = 256;
 /** No further key is begun after this time. */
 const STEP_MS = 3000;
 /** Applies to the rejections of one write by a busy node. */
@@ -64,11 +65,14 @@ export class MatchWrites {
   hasLostFilter = false;
   readonly #context: WriteContext;
   readonly #request: MatchChange;
+  readonly #command: MatchChange['change'] & Pick<Patch, 'parsed'>;
   readonly #slotOf: SlotOf | null;
 
   constructor(context: WriteContext, request: MatchChange, slotOf: SlotOf | null) {
     this.#context = context;
     this.#request = request;
+    const { change } = request;
+    this.#command = change.kind === 'patch' ? { ...change, parsed: parsePatch(change.format, change.patch) } : change;
     this.#slotOf = slotOf;
   }
 
@@ -116,7 +120,8 @@ export class MatchWrites {
   }
 
   async #change(match: Match): Promise<'changed' | 'skipped'> {
-    const { change, filterText, unchangedSince } = this.#request;
+    const { filterText, unchangedSince } = this.#request;
+    const change = this.#command;
     const key = hashKey(match.key, this.#context.service.partitionCount);
     const revisions = [match.revision];
     const first = this.#slotOf?.(match);

@@ -126,9 +126,10 @@ export class FetchedRows {
   }
 
   /** Returns what was read of a key that is not in memory, if that still holds. */
-  find({ key, replicaId, set, successor }: MissingValue): FetchedValue | null {
+  find({ key, replicaId, set, indexes, successor }: MissingValue): FetchedValue | null {
     const value = this.#byName.get(keyName(key.bytes));
     if (value?.wanted.set !== set || value.wanted.replicaId !== replicaId || !value.serves(successor)) return null;
-    return value.read.isCurrent ? value : null;
+    // A patch skips some indexes only in an evaluation in which the expiry stays the same.
+    return value.read.isCurrent && value.wanted.indexes.length === indexes.length ? value : null;
   }
 }

@@ -93,7 +93,8 @@ export class IndexChanges implements IndexUpkeep {
   ): void {
     const covering = this.#set.covering(key.bytes);
     if (covering.length === 0) return;
-    const indexes = this.#epoch === ANY_EPOCH ? covering : createdUpTo(covering, this.#epoch);
+    const kept = this.#epoch === ANY_EPOCH ? covering : createdUpTo(covering, this.#epoch);
+    const indexes = value?.madeBy ? changedBy(value.madeBy, kept) : kept;
     // The caller refuses a write above a limit, so further rows would only take time and memory.
     if (indexes.length === 0 || this.rowCount > this.maxRows) return;
     if (this.rowCount > 0 && rows.length > this.#maxEntryBytes) return;
@@ -247,6 +248,13 @@ export class IndexChanges implements IndexUpkeep {
 
 function createdUpTo(indexes: readonly Index[], epoch: number): readonly Index[] {
   return indexes.filter(({ id }) => id <= epoch);
+}
+
+/** A change deep within a member may add elements to an array on the way, so only the first step of a path counts. */
+function changedBy(patch: NonNullable<ValueToStore['madeBy']>, indexes: readonly Index[]): readonly Index[] {
+  return indexes.filter(({ paths }) =>
+    paths.some(({ steps }) => steps.length === 0 || patch.mayChange(String(steps[0]))),
+  );
 }
 
 /** A raw value has no index rows. */

@@ -31,6 +31,12 @@ export class JsonPatch {
     return this.#operations.length === 0;
   }
 
+  /** False if this member of an object certainly keeps its text, or stays absent. */
+  mayChange(name: string): boolean {
+    const reaches = ({ steps }: Pointer): boolean => steps.length === 0 || steps[0] === name;
+    return this.#operations.some((each) => reaches(each.path) || (each.op === 'move' && reaches(each.from)));
+  }
+
   /**
    * Returns the new text of a JSON value. Text that no operation touches stays the same. Throws
    * `too_large`, or `patch_failed` with the index of the `operation` and its `path`.

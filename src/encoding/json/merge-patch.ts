@@ -14,6 +14,7 @@ export const MAX_PATCH_MEMBERS = 10_000;
 /** A merge patch (RFC 7396) that has been checked. */
 export class MergePatch {
   readonly #patch: JsonText;
+  #names: ReadonlySet<string> | undefined;
 
   /**
    * Keeps a view of `patch`. Throws `invalid_json`, or `invalid_request` when the patch names too
@@ -32,6 +33,14 @@ export class MergePatch {
   /** True for `{}`. */
   get isEmpty(): boolean {
     return this.#patch.isObject(0) && this.#patch.next(0) === 1;
+  }
+
+  /** False if this member of an object certainly keeps its text, or stays absent. */
+  mayChange(name: string): boolean {
+    const patch = this.#patch;
+    if (!patch.isObject(0)) return true;
+    this.#names ??= new Set(Array.from(patch.children(0), (each) => patch.string(each)));
+    return this.#names.has(name);
   }
 
   /**

@@ -3,6 +3,7 @@ import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.ts';
 import type { Command, Patch, TxnOperation } from '../../../src/database/commands/command.ts';
 import { IndexRows } from '../../../src/database/commands/index-rows.ts';
+import { PathReader } from '../../../src/encoding/json/filter/path-reader.ts';
 import { BLOCKED } from '../../../src/storage/engine/engine.ts';
 import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 import { batch, deletionOf, keyed, named, put, putOf, putOperation, write } from '../../../sim/writing.ts';
@@ -63,6 +64,37 @@ test('Rule rows-with-their-value: every kind of write changes the index rows at 
   writeEveryKind(false));
 
 test('every kind of write finds the old rows of a value that is on disk', () => writeEveryKind(true));
+
+test('a write walks each value once for all indexes, and not at all for a patch that reaches no field', async (t) => {
+  const world = await IndexWorld.started(1);
+  await world.build('n', 'n');
+  await world.build('sku', 'items.sku[]', 'm');
+  await world.build('root', '0.n[]');
+  const order = { n: 1, m: 1, items: [{ sku: 'a' }], note: 1 };
+  const cases: [value: unknown, format: Patch['format'], patch: unknown, walks: number, ttlSeconds?: number][] = [
+    [order, 'merge', { note: null, other: 1 }, 0],
+    [order, 'update', { $inc: { note: 1 } }, 0],
+    [order, 'json', [{ op: 'copy', from: '/n', path: '/note' }], 0],
+    [order, 'merge', { note: 2 }, 2, 500],
+    [order, 'merge', { n: 2, m: null }, 2],
+    [order, 'merge', 7, 2],
+    [order, 'update', { $set: { 'items.1.count': 1 } }, 2],
+    [order, 'update', { $unset: { '/m': 1 } }, 2],
+    [order, 'json', [{ op: 'move', from: '/n', path: '/note' }], 2],
+    [order, 'json', [{ op: 'replace', path: '', value: { n: 5 } }], 2],
+    [[{ n: 1 }, { n: 2 }], 'json', [{ op: 'add', path: '/-', value: { items: { sku: 'b' } } }], 2],
+    [[{ n: 1 }], 'merge', { note: 1 }, 2],
+  ];
+  const { mock: reads } = t.mock.method(PathReader.prototype, 'read');
+  for (const [value, format, patch, walks, ttlSeconds] of cases) {
+    await world.store('k', value);
+    reads.resetCalls();
+    await world.written({ ...patchOf('k', patch, ttlSeconds), format });
+    assert.equal(reads.callCount(), walks, JSON.stringify(patch));
+    await world.check();
+  }
+  world.cluster.stopAll();
+});
 
 test('a write with a name is executed and recorded once, although its old value has to be read first', async () => {
   const world = await IndexWorld.started(10);

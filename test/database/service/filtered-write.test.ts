@@ -86,11 +86,11 @@ test('Rule filtered-writes-match: a key that changes after the query is checked 
 });
 
 test('a slow step ends early, and the next step needs no history of the first', async () => {
-  const world = await worldWith(70);
+  const world = await worldWith(262);
   const first = await step(world, APPEND, () => world.scheduler.sleep(3100));
   const second = await step(world, APPEND, undefined, { ...first.next!, revision: 1 });
-  assert.deepEqual([first.changed, second.changed, second.next], [64, 6, null]);
-  assert.equal((await keysWith(world, { log: { $size: 1 } })).length, 70);
+  assert.deepEqual([first.changed, second.changed, second.next], [256, 6, null]);
+  assert.equal((await keysWith(world, { log: { $size: 1 } })).length, 262);
 });
 
 test('an interrupted step reports an unknown outcome, and ifUnchangedSince repeats it safely', async () => {

@@ -10,6 +10,7 @@ test('a page of matches keeps the type conflicts, but not the values', () => {
   const patch = new MergePatch(Buffer.from('{"note":null}'));
   const { matches } = parseMatchPage(
     json,
+    Infinity,
     (text, value) => ({ patchFailure: patch.typeConflict(text, value)?.message }),
     () => false,
   );

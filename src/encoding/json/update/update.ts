@@ -27,6 +27,7 @@ export class Update {
   readonly #modifiers: readonly Modifier[];
   /** How deep the operators look into a value. */
   readonly #levels: number = 0;
+  #names: ReadonlySet<string> | undefined;
 
   /** Keeps a view of `update`. Throws `invalid_json` or `invalid_request`. */
   constructor(update: Uint8Array) {
@@ -40,6 +41,12 @@ export class Update {
   /** True if no operator has a path, as in {"$set":{}}. */
   get isEmpty(): boolean {
     return this.#modifiers.length === 0;
+  }
+
+  /** False if this member of an object certainly keeps its text, or stays absent. */
+  mayChange(name: string): boolean {
+    this.#names ??= new Set(this.#modifiers.map(({ path }) => String(path.steps[0])));
+    return this.#names.has(name);
   }
 
   /** Returns the new text of a JSON value, or of a key that an upsert creates (null). Throws `patch_failed` or `too_large`. */

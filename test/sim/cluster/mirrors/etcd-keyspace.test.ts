@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { checkStoredRows } from '../../../../sim/checkers/queries/stored-rows.ts';
 import { MirrorWorld, type WorldShape } from '../../../../sim/cluster/mirrors/mirror-world.ts';
 import { ALL_ETCD_KEYS, userKeyOf } from '../../../../src/database/commands/etcd/layout.ts';
 import { systemKey } from '../../../../src/database/commands/key.ts';
@@ -8,6 +9,7 @@ import { recordEtcdFields } from '../../../../src/storage/lsm/record.ts';
 import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.ts';
 import { changes, complete, LEASE, LIST, listed } from '../../../cli/commands/etcd/keyspace-node.ts';
 import { ALL, WatchClient } from '../../../database/etcd/watch/watch-world.ts';
+import { aggregate } from '../../../database/queries/query-world.ts';
 
 function write(world: MirrorWorld, each: EtcdWrite, site = world.source): Promise<EtcdResult> {
   return world.run(site.node.etcd.kv(null).write(each));
@@ -47,6 +49,24 @@ async function assertRefusedByMirror(world: MirrorWorld): Promise<void> {
   await assert.rejects(write(world, changes({ a: '1' }), world.mirror), { code: 'read_only' });
   await assert.rejects(world.run(world.mirror.node.etcd.keyspace.position(true)), { code: 'read_only' });
 }
+
+test('Rule no-row-outlives-its-value: the end of a lease deletes the index rows of its keys at both sites', async (t) => {
+  const world = await standby(t);
+  await world.run(world.a.node.indexes.create('n', { prefix: '', fields: ['n'] }));
+  await world.pass(2000);
+  await write(world, changes({ kept: '{"n":1}', moved: '{"n":1}' }, LEASE));
+  await changeLeases(world);
+  const counts = async (): Promise<unknown[]> => {
+    await world.catchUp();
+    const request = { prefix: '', filter: { n: 1 }, index: 'n' };
+    const answers = await world.run(Promise.all(world.sites.map(({ node }) => aggregate(node.service, request))));
+    return answers.map(({ groups }) => groups[0]!.count);
+  };
+  assert.deepEqual(await counts(), [1, 1]);
+  await keysAfterRevoke(world, LEASE);
+  assert.deepEqual(await counts(), [0, 0]);
+  for (const { node } of world.sites) await world.run(checkStoredRows(node, world.reached));
+});
 
 for (const hasSourcePartitions of [true, false]) {
   test(`a standby with ${hasSourcePartitions ? 'as many' : 'fewer'} partitions takes over the keyspace`, async (t) => {
