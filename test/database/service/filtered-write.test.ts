@@ -61,7 +61,7 @@ function step(
 }
 
 async function keysWith(world: QueryWorld, filter: object): Promise<string[]> {
-  return keysOf(await world.run(query(world.service, JSON.stringify({ prefix: 'order:', filter }))));
+  return keysOf(await world.run(query(world.service, JSON.stringify({ prefix: 'order:', filter, limit: 1000 }))));
 }
 
 test('Rule filtered-writes-match: a key that changes after the query is checked against the filter again', async () => {

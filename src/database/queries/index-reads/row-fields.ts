@@ -3,15 +3,24 @@
 // back into JSON text, which takes the place of what a pass over the value would find.
 
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
+import { conjuncts } from '../../../encoding/json/filter/filter.ts';
 import { isKeyOfTime, orderKeyEnd, writeJsonOfKey } from '../../../encoding/json/filter/order-key.ts';
 import type { PathValues } from '../../../encoding/json/filter/path-values.ts';
 import type { Path } from '../../../encoding/json/filter/path.ts';
 import { SECONDS_BYTES } from '../../../encoding/json/filter/time.ts';
 import type { AggregateRequest } from '../../../encoding/json/query/request.ts';
 import { INDEX_HEADER_BYTES, IRREGULAR_ROW, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.ts';
+import type { Index } from '../../commands/index-rows.ts';
 import type { GroupSink } from '../plan.ts';
-import type { AccessPath } from '../planner/access-path.ts';
-import { rowsProve } from './row-proof.ts';
+import { isDecidedBy } from '../planner/restrictions.ts';
+
+/** The part of an `AccessPath` that is needed here. */
+interface AdmittedRows {
+  readonly index: Index;
+  readonly admitsOneRow: boolean;
+  readonly isTight: boolean;
+  sectionOf(row: Uint8Array, start: number): { readonly header: Uint8Array; readonly isExact: boolean } | null;
+}
 
 /** A field of the index that the aggregate groups by, or computes with. */
 interface Input {
@@ -25,27 +34,34 @@ const text = new ByteWriter(256);
 const textEnds: number[] = [];
 
 export class RowFields {
-  readonly #path: AccessPath;
+  readonly #path: AdmittedRows;
   /** By field, up to the last field that is an input. */
   readonly #inputs: readonly (Input | undefined)[];
 
   /** Null if the aggregate needs every value. Earlier releases have written the rows of a text index. */
-  static of(path: AccessPath, { filter, groupBy, compute, sizes }: AggregateRequest): RowFields | null {
-    const { ordersTimes, paths } = path.index;
-    if (!ordersTimes || sizes !== undefined || !rowsProve(path, filter)) return null;
+  static of(path: AdmittedRows, { filter, groupBy, compute, sizes }: AggregateRequest): RowFields | null {
+    const { index } = path;
+    const { ordersTimes, paths, arrayField } = index;
+    // A row shows only one element, so the filter may ask a `[]` field for nothing but that element.
+    if (!ordersTimes || sizes !== undefined || (arrayField >= 0 && !(path.admitsOneRow && path.isTight))) return null;
+    if (!conjuncts(filter).every((condition) => isDecidedBy(index, condition))) return null;
     const inputs: (Input | undefined)[] = [];
     for (const each of [...groupBy, ...compute]) {
       const field = paths.findIndex(({ canonical }) => canonical === each.path.canonical);
-      if (field < 0) return null;
+      if (field < 0 || field === arrayField) return null;
       const isCut = 'chars' in each && (each.chars ?? Infinity) <= SECONDS_BYTES;
       inputs[field] = { path: each.path, needsWholeTime: !isCut || inputs[field]?.needsWholeTime === true };
     }
     return new RowFields(path, inputs);
   }
 
-  private constructor(path: AccessPath, inputs: readonly (Input | undefined)[]) {
+  private constructor(path: AdmittedRows, inputs: readonly (Input | undefined)[]) {
     this.#path = path;
     this.#inputs = inputs;
+  }
+
+  get hasFirstField(): boolean {
+    return this.#inputs[0] !== undefined;
   }
 
   /** Takes a row that the access path admits. Returns false if the aggregate needs the value of this row. */

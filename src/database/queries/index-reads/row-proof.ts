@@ -8,9 +8,8 @@
 
 import { conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.ts';
 import { MAX_ORDER_KEY_BYTES, MIN_CUT_KEY_BYTES, isCut, orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
-import type { Index } from '../../commands/index-rows.ts';
 import type { AccessPath } from '../planner/access-path.ts';
-import { isDecidedByKey } from '../planner/restrictions.ts';
+import { isDecidedBy } from '../planner/restrictions.ts';
 import { RankView } from '../rank.ts';
 
 /** Scratch, valid until the next call of `rankOf`. */
@@ -57,11 +56,4 @@ export function rankOf(path: AccessPath, row: Uint8Array, start: number, end: nu
   rank.keyStart = at;
   rank.keyLength = end - at;
   return rank;
-}
-
-function isDecidedBy({ paths, ordersTimes }: Index, condition: FilterNode): boolean {
-  const tested = condition.op === '$not' ? condition.child : condition;
-  // The access path of a text index uses neither negations nor patterns.
-  if (!('path' in tested) || (!ordersTimes && (condition.op === '$not' || condition.op === '$regex'))) return false;
-  return paths.some(({ canonical }) => canonical === tested.path.canonical) && isDecidedByKey(condition);
 }

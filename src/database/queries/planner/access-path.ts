@@ -187,7 +187,7 @@ export class AccessPath {
       return `it has a row for each element of ${name}, so the filter must test ${name} with ${tests}`;
     }
     if (this.allowed[0] !== null || (this.#isSorted && this.ordering !== 'none')) return null;
-    if (this.fields !== null && !this.meetsOtherKeys) return null;
+    if (this.fields?.hasFirstField === true && !this.meetsOtherKeys) return null;
     const first = JSON.stringify(definition.fields[0]);
     const reason = `the filter has no equality, range or prefix on its first field ${first} outside of $or`;
     return this.#isSorted ? `${reason}, and the sort does not begin with that field` : reason;

@@ -211,7 +211,9 @@ function accessOrReason(index: Index, wanted: Wanted, demand: string | boolean |
   const misfit = (): string => new AccessPath(index, wanted).misfit!;
   // Most indexes have nothing to do with a query, and their access paths would cost more than the rest of its planning.
   const isFirstField = ({ path }: { readonly path: Path }): boolean => path.canonical === index.paths[0]!.canonical;
-  if (!wanted.restrictions.some(isFirstField) && !wanted.order?.some(isFirstField)) return misfit;
+  const { restrictions, order, aggregate } = wanted;
+  if (![restrictions, order, aggregate?.groupBy, aggregate?.compute].some((uses) => uses?.some(isFirstField)))
+    return misfit;
   const paths = AccessPath.all(index, wanted);
   return paths[0]!.misfit === null ? paths : misfit;
 }

@@ -27,6 +27,7 @@ import {
 import { joinedPath, positionOfStep, type Path } from '../../../encoding/json/filter/path.ts';
 import { prefixOfPattern } from '../../../encoding/json/filter/pattern-prefix.ts';
 import { PLAIN_SPELLING, SECONDS_BYTES } from '../../../encoding/json/filter/time.ts';
+import type { Index } from '../../commands/index-rows.ts';
 import { allows, behind, complement, intersection, keysBetween, pointKeys, type AllowedKeys } from './allowed-keys.ts';
 import { boundsOfPrefix, dividesTimes, edgeOfSpelling, type TextBound } from './text-bounds.ts';
 
@@ -103,11 +104,19 @@ function exclusionOf(condition: FilterNode): Restriction | null {
   return { path: own.path, keys: complement(own.keys), kind: 'negation', mayBeDisplaced: true };
 }
 
+/** Whether the fields of a row decide the condition. */
+export function isDecidedBy({ paths, ordersTimes }: Index, condition: FilterNode): boolean {
+  const tested = condition.op === '$not' ? condition.child : condition;
+  // The access path of a text index uses neither negations nor patterns.
+  if (!('path' in tested) || (!ordersTimes && (condition.op === '$not' || condition.op === '$regex'))) return false;
+  return paths.some(({ canonical }) => canonical === tested.path.canonical) && isDecidedByKey(condition);
+}
+
 /**
  * Whether the order key of a single value, together with its spelling, decides a condition that has a restriction.
  * `"$exists":false` is not among these, as a missing field has the order key of null.
  */
-export function isDecidedByKey(condition: FilterNode): boolean {
+function isDecidedByKey(condition: FilterNode): boolean {
   switch (condition.op) {
     case '$gt':
     case '$gte':

@@ -3,14 +3,14 @@ import { test } from 'node:test';
 import { Index } from '../../../../src/database/commands/index-rows.ts';
 import { rowsProve } from '../../../../src/database/queries/index-reads/row-proof.ts';
 import { AccessPath, wantedOf } from '../../../../src/database/queries/planner/access-path.ts';
-import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.ts';
+import { parseQuery } from '../../../../src/encoding/json/query/parse-request.ts';
 
 function pathsOf(fields: string[], json: object, ordersTimes: boolean): { path: AccessPath; isProven: boolean }[] {
   const order = ordersTimes ? { ordersTimes } : {};
   const index = new Index({ name: 'i', id: 1, prefix: '', fields, ...order });
-  const filter = parseFilterText(JSON.stringify(json));
-  const paths = AccessPath.all(index, wantedOf(index.prefix, { filter, ...order }, null));
-  return paths.map((path) => ({ path, isProven: rowsProve(path, filter) }));
+  const request = { ...parseQuery(Buffer.from(JSON.stringify({ prefix: '', filter: json }))), ...order };
+  const paths = AccessPath.all(index, wantedOf(index.prefix, request, null));
+  return paths.map((path) => ({ path, isProven: rowsProve(path, request.filter) }));
 }
 
 test('a text index serves only the conditions that nodes below cluster version 22 use', () => {

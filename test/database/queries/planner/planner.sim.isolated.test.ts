@@ -74,6 +74,7 @@ test('an index wins with any number of rows if an aggregate needs no value', asy
   const planBy = async (filter: Filter, ...groupBy: string[]): Promise<unknown> =>
     (await world.run(aggregate(world.service, { prefix, filter, groupBy }))).plan;
   assert.deepEqual(await planBy({ n: { $gt: 300 } }), { index: 'n', examined: COUNT - 301 });
+  assert.deepEqual(await planBy({ tags: 'all' }), { index: 'tags', examined: COUNT });
   assert.deepEqual(await planBy({}, 'status', 'n'), { index: 'status', examined: COUNT });
   assert.deepEqual(await planBy({ n: { $gt: 300 } }, 'user'), { index: null, examined: COUNT });
 });

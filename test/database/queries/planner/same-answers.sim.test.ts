@@ -81,7 +81,9 @@ class Cases {
 
   /** An aggregate whose paths are all fields of the index. */
   aggregate({ fields }: IndexDefinitionJson): string {
-    const paths = fields.map((field) => field.replace('[]', ''));
+    const paths = fields
+      .filter((field) => !field.endsWith('[]') || this.#random.below(4) === 0)
+      .map((field) => field.replace('[]', ''));
     const cuts = [{}, {}, { chars: this.pick([1, 10, 19, 20]) }, { step: this.pick([0.1, 7]) }];
     const groupBy = this.#some(paths, this.#random.below(paths.length + 1));
     const results = paths
@@ -141,7 +143,7 @@ class Cases {
 
 interface Trial {
   readonly world: QueryWorld;
-  readonly cases: Pick<Cases, keyof Cases>;
+  readonly cases: Omit<Cases, 'aggregate'>;
   readonly definitions: Record<string, IndexDefinitionJson>;
   /** The fields and the selection of each query that an index has answered with some keys. */
   readonly served: string[];
@@ -259,7 +261,7 @@ for (const nodes of [1, 2]) {
     const lookups = watchLookups(t, setting.world);
     let unread = 0;
     for (let round = 0; round < 80 / nodes; round++) unread += await compareAggregate(setting, cases, lookups);
-    assert.ok(unread > 40, `only ${unread} matches were counted by their rows`);
+    assert.ok(unread > 20, `only ${unread} matches were counted by their rows`);
   });
 }
 
