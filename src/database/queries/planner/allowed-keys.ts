@@ -3,7 +3,7 @@
 
 import { compareBytes, compareRanges } from '../../../base/bytes.ts';
 import { successorOfPrefix } from '../../../base/key-ranges.ts';
-import { ALL_KEYS } from '../../../encoding/json/filter/order-key.ts';
+import { VALUE_KEYS } from '../../../encoding/json/filter/order-key.ts';
 
 export interface AllowedKeys {
   /** The start and the exclusive end of each interval, in ascending order. */
@@ -30,7 +30,7 @@ export function pointKeys(keys: Uint8Array[]): AllowedKeys {
 }
 
 export function complement({ edges }: AllowedKeys): AllowedKeys {
-  return { edges: [ALL_KEYS.start, ...edges, ALL_KEYS.end], points: null };
+  return { edges: [VALUE_KEYS.start, ...edges, VALUE_KEYS.end], points: null };
 }
 
 /** Only for conditions on one value: each condition may hold for another element of an array. */

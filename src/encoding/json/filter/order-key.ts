@@ -53,7 +53,7 @@ export const CONTAINER_KEY: Uint8Array = Uint8Array.of(CONTAINER);
 /** No value has these keys. In an index, they stand for the element of a *marker row* (database/indexes/README.md). */
 export const ENDS_IN_INNER_ARRAY: Uint8Array = Uint8Array.of(0x60);
 export const PASSES_INNER_ARRAY: Uint8Array = Uint8Array.of(0x61);
-export const ALL_KEYS: KeyBounds = { start: NULL_KEY, end: Uint8Array.of(CONTAINER + 1) };
+export const VALUE_KEYS: KeyBounds = { start: NULL_KEY, end: Uint8Array.of(CONTAINER + 1) };
 export const NUMBER_KEYS: KeyBounds = { start: Uint8Array.of(NEGATIVE), end: Uint8Array.of(POSITIVE + 1) };
 export const STRING_KEYS: KeyBounds = { start: Uint8Array.of(STRING), end: Uint8Array.of(STRING + 1) };
 
