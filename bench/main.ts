@@ -28,14 +28,16 @@ const USAGE = `npm run bench [-- OPTION...]
   --partitions N    start all nodes with N partitions. By default the nodes choose, but --against and the
                     rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
   --figures NAMES   rows skip figures whose names contain none of these words, where this saves time.
-                    For growing-cluster: a load (client-get), a size (9-nodes, control) or both (http-put-6)
+                    For growing-cluster: a load (client-get), a size (9-nodes, control) or both (http-put-6).
+                    For queries beside MongoDB: client or http, a load (events) or both (http-events)
   --page            only the tables of docs/benchmarks.md, without the rows capacity, growing-cluster,
                     lasting-load and node-http-get
   --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and
                     chart from files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
   --partition-gb N  GB of the partition in the row join-partition (8; with --quick 0.3)
-  --keys N          keys of the rows large-* (3000000), capacity (10000000) and etcd-kubernetes-* (10000)
+  --keys N          keys of the rows large-* (3000000), capacity (10000000) and etcd-kubernetes-* (10000),
+                    and of each load of the queries beside MongoDB
   --seconds N       length of a round (3; with --targets 2); ten times as long in the row large-latency
   --rounds N        number of rounds (3)
   --json FILE       write every round of every figure as JSON, after each row

@@ -10,7 +10,8 @@ export function comparisonLines(find: Find): string[] {
     `- [HTTP and binary calls](docs/benchmarks.md#a-small-store): ${ratios('etcd', 'etcd')}`,
     `- [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${ratios('etcd-api', 'etcd')}`,
     `- [YCSB on 3 million keys](docs/benchmarks.md#a-large-store): ${ratios('large', 'MongoDB')}`,
-    `- [Updates, appends and queries](docs/benchmarks.md#updates-appends-and-queries): ${ratios('mongodb', 'MongoDB')}`,
+    `- [Updates and appends](docs/benchmarks.md#updates-and-appends): ${ratios('mongodb', 'MongoDB')}`,
+    `- [Queries](docs/benchmarks.md#queries): ${ratios('queries', 'MongoDB')}`,
     `- Pause after the leader crashes: ${pauseText(find, 'failover-kill')}`,
     `- Pause after the leader freezes: ${pauseText(find, 'failover-freeze')}`,
   ];
@@ -19,7 +20,9 @@ export function comparisonLines(find: Find): string[] {
 function rangeText(find: Find, table: string, peer: string): string {
   const { peers, lines } = TABLES[table]!;
   const names = lines.flatMap(([, ...figures]) => figures[peers.indexOf(peer)] ?? []);
-  const ratios = names.flatMap((name) => find(name)?.value ?? []);
+  const figures = names.flatMap((name) => find(name) ?? []);
+  // A ratio of times is the inverse of the ratio of rates.
+  const ratios = figures.map(({ value, ours }) => (ours.unit === 'ms' ? 1 / value : value));
   if (ratios.length < names.length) return NOT_MEASURED;
   return `**${roundedText(Math.min(...ratios))} to ${roundedText(Math.max(...ratios))} times** the rate of ${peer}`;
 }

@@ -1,5 +1,6 @@
 // What docs/benchmarks.md shows: the rows that `--page` runs, and the figures of each table.
 import type { Row } from '../runner/row.ts';
+import { QUERY_LOADS, queryFigureName } from '../server/queries/against-mongodb.ts';
 
 /** The long rows `capacity`, `growing-cluster` and `lasting-load` have commands of their own. */
 const PAGE_ROWS = [
@@ -55,6 +56,11 @@ export interface PageTable {
   readonly omits?: 'values' | 'references' | 'ratios';
   /** A label, and the name of a figure for each peer. The label null stands for the title of the figure. */
   readonly lines: readonly (readonly [label: string | null, ...figures: string[]])[];
+}
+
+function queryLines(load: keyof typeof QUERY_LOADS, calls: readonly string[]): PageTable['lines'] {
+  const titleOf = (call: string): string => QUERY_LOADS[load].calls[call]!.title;
+  return calls.map((call) => [`${load}, ${titleOf(call)}`, queryFigureName('one', 'client', load, call)]);
 }
 
 /** By the name of the block in the page. */
@@ -134,8 +140,15 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['the same, all of one document', 'mongodb-update-1'],
       ['append to one of 1,000 logs, 64 in flight', 'mongodb-append-1000'],
       ['the same, all to one log', 'mongodb-append-1'],
-      ['find one of a million values by an index, 8 in flight', 'query-find-8'],
-      ['100 sorted items by an index, 8 in flight', 'query-sorted-8'],
+    ],
+  },
+  queries: {
+    heading: 'the time of one call',
+    peers: ['MongoDB'],
+    lines: [
+      ...queryLines('orders', ['email', 'product', 'fields', 'count', 'cities', 'update']),
+      ...queryLines('events', ['latest', 'export', 'hours', 'pattern']),
+      ...queryLines('profiles', ['names', 'skill', 'city', 'pattern']),
     ],
   },
   failover: {

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { BSON, MongoClient, type Db, type Document } from 'mongodb';
 import { Child, isInstalled } from './child.ts';
 import { localPort } from './loopback.ts';
@@ -14,6 +15,8 @@ export interface Mongo {
 }
 
 const DATABASE = 'cairn';
+const ELECTION_LIMIT_MS = 60_000;
+const POLL_MS = 200;
 
 export async function startMongo(folder: string, settings: readonly string[] = []): Promise<Mongo> {
   if (!isInstalled('mongod')) throw new Unavailable('mongod is not installed (conda-forge: mongodb)');
@@ -31,6 +34,30 @@ export async function startMongo(folder: string, settings: readonly string[] = [
     async stop() {
       await client.close();
       await child.stop('SIGKILL');
+    },
+  };
+}
+
+/** Starts three members, and returns the primary. Its `stop` ends all members. */
+export async function startReplicaSet(folder: string, settings: readonly string[] = []): Promise<Mongo> {
+  const members: Mongo[] = [];
+  for (const name of ['m1', 'm2', 'm3']) {
+    members.push(await startMongo(path.join(folder, name), [`--replSet=${DATABASE}`, ...settings]));
+  }
+  const primary = members[0]!;
+  // Only the first member can be elected, so its direct connection stays the one to the primary.
+  const hosts = members.map(({ port }, _id) => ({ _id, host: `127.0.0.1:${port}`, priority: _id === 0 ? 1 : 0 }));
+  const admin = primary.database.admin();
+  await admin.command({ replSetInitiate: { _id: DATABASE, members: hosts } });
+  const endMs = performance.now() + ELECTION_LIMIT_MS;
+  while ((await admin.command({ hello: 1 }))['isWritablePrimary'] !== true) {
+    if (performance.now() > endMs) throw new Error(`expected a primary within ${ELECTION_LIMIT_MS / 1000} s`);
+    await sleep(POLL_MS);
+  }
+  return {
+    ...primary,
+    async stop() {
+      for (const member of members) await member.stop();
     },
   };
 }

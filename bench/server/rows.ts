@@ -71,7 +71,7 @@ export const rows: readonly Row[] = [
   batch,
   importExport,
   longScans,
-  againstMongo,
+  ...againstMongo,
   updatesAgainstMongo,
   indexedPut,
   besideScan,

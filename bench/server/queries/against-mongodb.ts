@@ -1,177 +1,183 @@
+// The time of an application's queries, one call at a time, in Cairn and in MongoDB. Each load gets new stores. Before a
+// call is measured, both stores must give the same results for it.
+
 import assert from 'node:assert/strict';
-import type { Document } from 'mongodb';
-import type { Filter, GroupsJson } from '../../../src/base/query-json.ts';
-import type { QueryPageJson } from '../../../sim/checkers/queries/request-json.ts';
-import { startCairn, type CairnNode } from '../../runner/cairn-node.ts';
-import { compact, post } from '../../runner/data-set.ts';
-import { MONGO_PROTOCOL, mongoRequest, startMongo, type Mongo } from '../../runner/mongodb.ts';
+import fs from 'node:fs';
+import path from 'node:path';
+import type { Collection } from 'mongodb';
+import { CairnClient } from '../../../src/client/index.ts';
+import { startCairnCluster } from '../../runner/cairn-cluster.ts';
+import { settle, startCairn, type CairnNode } from '../../runner/cairn-node.ts';
+import { compact } from '../../runner/data-set.ts';
+import { startMongo, startReplicaSet } from '../../runner/mongodb.ts';
 import type { Bar, Bench, Figure, Row } from '../../runner/row.ts';
-import { HTTP_PROTOCOL, httpPost, socketLoad } from '../../runner/socket-load.ts';
-import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.ts';
-import { createIndex, loadOrders, orderOf, PREFIX, RARE, REVENUE_BY_STATUS } from './orders.ts';
+import { interleave, plainFigure, ratioFigure, sum } from '../../runner/statistics.ts';
+import { clientCaller, comparable, httpCaller, mongoCaller, type Caller } from './callers.ts';
+import { events } from './events.ts';
+import type { Call, Load } from './load.ts';
+import { createIndex } from './orders.ts';
+import { profiles } from './profiles.ts';
+import { shop } from './shop.ts';
 
-const ORDERS = 1_000_000;
-const COLLECTION = 'orders';
-const INDEXES = { 'by-customer': ['customer'], 'by-status': ['status', 'createdAt'] };
-/** So many different questions of a kind are asked in turn. */
-const VARIANTS = 10_000;
-const INSERTS_AT_ONCE = 10_000;
-/** The values and indexes fit into it. The default caches of both stores depend on the machine. */
-const CACHE_GB = 1;
-/** Long enough to fill the caches. */
-const WARM_UP_SECONDS = 25;
-/** MongoDB 8.3 took ten times as long for the aggregate with its default engine. */
-const MONGO_SETTINGS = [
-  `--wiredTigerCacheSizeGB=${CACHE_GB}`,
-  '--setParameter=internalQueryFrameworkControl=forceClassicEngine',
-];
-const FIND_ONE: Bar = { reach: 0.8, aim: 1.5, better: 'higher' };
-const BY_INDEX: Bar = { reach: 0.5, aim: 1.5, better: 'higher' };
-const BY_SCAN: Bar = { reach: 0.25, aim: 1, better: 'higher' };
+export const QUERY_LOADS = { orders: shop, events, profiles } as const;
+const INTERFACES = ['client', 'http'] as const;
+type Interface = (typeof INTERFACES)[number];
+type Setting = 'one' | 'cluster' | 'uncached';
 
-/** The same question for both stores. */
-interface Question {
-  readonly call: 'query' | 'aggregate';
-  readonly body: object;
-  readonly command: Document;
+const BAR: Bar = { reach: 1.3, aim: 0.5, better: 'lower' };
+/** MongoDB 8.3 takes several times as long for groups with its default engine. */
+const MONGO_SETTINGS = ['--wiredTigerCacheSizeGB=1', '--setParameter=internalQueryFrameworkControl=forceClassicEngine'];
+const CLUSTER_PARTITIONS = 16;
+/** Beyond the cache, the loads are larger, so that a tenth of their bytes is still a cache that MongoDB can work with. */
+const UNCACHED = { growth: 2, dataPerCache: 10, minCacheMb: 16 };
+const QUICK_SHARE = 1 / 50;
+const BATCH_BYTES = 500_000;
+const COMPARED_TURNS = 2;
+/** A row has dozens of figures, so its rounds last this share of `--seconds`. */
+const ROUND_SHARE = 1 / 4;
+const DEADLINE_MS = 300_000;
+
+interface Stores {
+  readonly count: number;
+  readonly callers: Readonly<Record<Interface | 'mongodb', Caller>>;
 }
 
-interface Kind {
-  readonly name: string;
-  readonly title: string;
-  readonly bar: Bar;
-  readonly questions: readonly Question[];
+export function queryFigureName(setting: Setting, via: Interface, load: string, call: string): string {
+  return `query-${setting}-${via}-${load}-${call}`;
 }
 
-function find(filter: Filter, limit: number, newestFirst = false): Question {
-  return {
-    call: 'query',
-    body: { prefix: PREFIX, filter, limit, ...(newestFirst && { sort: ['-createdAt'] }) },
-    command: {
-      find: COLLECTION,
-      filter,
-      limit,
-      batchSize: limit,
-      singleBatch: true,
-      ...(newestFirst && { sort: { createdAt: -1 } }),
-    },
-  };
+function countOf({ quick, keys }: Bench, setting: Setting, load: Load): number {
+  const usual = load.count * (quick ? QUICK_SHARE : setting === 'uncached' ? UNCACHED.growth : 1);
+  return Math.round((keys ?? usual) / 100) * 100;
 }
 
-function kindsOf(count: number): Kind[] {
-  const some = Array.from({ length: VARIANTS }, (_, i) => orderOf((i * 7919) % count));
-  const byCustomer = some.map(({ customer }) => find({ customer }, 100));
-  const newest = some.map(({ status, createdAt }) => find({ status, createdAt: { $lte: createdAt } }, 100, true));
-  const pipeline = [{ $group: { _id: '$status', count: { $sum: 1 }, revenue: { $sum: '$total' } } }];
-  const revenue: Question = {
-    call: 'aggregate',
-    body: REVENUE_BY_STATUS,
-    command: { aggregate: COLLECTION, pipeline, cursor: {} },
-  };
-  return [
-    { name: 'find', title: 'find one value by an index', bar: FIND_ONE, questions: byCustomer },
-    { name: 'sorted', title: '100 sorted items by an index', bar: BY_INDEX, questions: newest },
-    { name: 'scan', title: 'scan with a filter', bar: BY_SCAN, questions: [find(RARE, 1000)] },
-    { name: 'aggregate', title: 'sum in 5 groups', bar: BY_SCAN, questions: [revenue] },
-  ];
-}
-
-/** Resolves with the seconds that the indexes took. */
-async function fillCairn(node: CairnNode, count: number): Promise<number> {
-  await loadOrders(node, count);
-  const start = performance.now();
-  for (const [name, fields] of Object.entries(INDEXES)) await createIndex(node, name, PREFIX, fields);
-  const seconds = (performance.now() - start) / 1000;
-  await compact(node);
-  return seconds;
-}
-
-async function fillMongo({ database }: Mongo, count: number): Promise<void> {
-  const orders = database.collection<{ _id: string }>(COLLECTION);
-  for (let first = 0; first < count; first += INSERTS_AT_ONCE) {
-    const numbers = Array.from({ length: Math.min(INSERTS_AT_ONCE, count - first) }, (_, i) => first + i);
-    await orders.insertMany(numbers.map((number) => ({ _id: `${PREFIX}${number}`, ...orderOf(number) })));
+/** `stack` stops the stores. */
+async function openStores(bench: Bench, setting: Setting, load: Load, stack: AsyncDisposableStack): Promise<Stores> {
+  const count = countOf(bench, setting, load);
+  const cacheMb = Math.max(UNCACHED.minCacheMb, Math.round((count * load.bytes) / UNCACHED.dataPerCache / 2 ** 20));
+  const folder = path.join(bench.folder, load.name);
+  stack.defer(() => fs.rmSync(folder, { recursive: true, force: true }));
+  const mongo = await (setting === 'cluster' ? startReplicaSet : startMongo)(folder, MONGO_SETTINGS);
+  stack.defer(() => mongo.stop());
+  const nodes =
+    setting === 'cluster'
+      ? (await startCairnCluster({ ...bench, folder }, bench.partitions ?? CLUSTER_PARTITIONS)).nodes
+      : [await startCairn(folder, setting === 'uncached' ? [`--block-cache-size-mb=${cacheMb}`] : [])];
+  for (const { child } of nodes) stack.defer(() => child.stop('SIGKILL'));
+  const endpoints = nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
+  const client = new CairnClient({ endpoints, deadlineMs: DEADLINE_MS });
+  stack.defer(() => client.close());
+  const collection = mongo.database.collection(load.name, { writeConcern: { w: 'majority', journal: true } });
+  await fill(load, count, client, nodes[0]!, collection);
+  await mongo.database.admin().command({ fsync: 1 });
+  if (setting === 'uncached') {
+    // The memtable would be a second cache. MongoDB's option for the start accepts no cache below 256 MB.
+    await compact(nodes[0]!);
+    await mongo.database.admin().command({ setParameter: 1, wiredTigerEngineRuntimeConfig: `cache_size=${cacheMb}M` });
+    bench.say(`both stores have a cache of ${cacheMb} MiB`);
   }
-  for (const fields of Object.values(INDEXES)) await orders.createIndex(fields);
-  await database.admin().command({ fsync: 1 });
+  await Promise.all(nodes.map(settle));
+  const prefix = `${load.name}:`;
+  const http = httpCaller(nodes[0]!.httpUrl, prefix);
+  return { count, callers: { client: clientCaller(client, prefix), http, mongodb: mongoCaller(collection) } };
 }
 
-/** The load decodes no answer, so one of each kind is compared before. */
-async function expectSameAnswer(node: CairnNode, mongo: Mongo, { call, body, command }: Question): Promise<void> {
-  const ours: unknown = JSON.parse(await post(`${node.httpUrl}/api/v1/${call}`, body));
-  const { cursor } = (await mongo.database.command(command)) as { cursor: { firstBatch: Document[] } };
-  const theirs = cursor.firstBatch.map(({ _id, count }) => (call === 'query' ? String(_id) : `${_id} ${count}`));
-  const found =
-    call === 'query'
-      ? (ours as QueryPageJson<{ key: string }>).items.map(({ key }) => key)
-      : (ours as GroupsJson).groups.map(({ by, count }) => `${by[0]} ${count}`);
-  assert.ok(theirs.length > 0, `expected results for ${JSON.stringify(body)}`);
-  assert.deepEqual(found.sort(), theirs.sort());
-}
-
-async function measure(bench: Bench, node: CairnNode, mongo: Mongo, kind: Kind, count: number): Promise<Figure[]> {
-  const { name, title, bar, questions } = kind;
-  const isScan = bar === BY_SCAN;
-  const concurrencies = (isScan ? [1] : [1, 8]).filter((connections) => bench.wants(`query-${name}-${connections}`));
-  if (concurrencies.length === 0) return [];
-  await expectSameAnswer(node, mongo, questions[0]!);
-  const loads = [
-    {
-      name: 'Cairn',
-      port: Number(new URL(node.httpUrl).port),
-      protocol: HTTP_PROTOCOL,
-      requests: questions.map(({ call, body }) => httpPost(`/api/v1/${call}`, body)),
-    },
-    {
-      name: 'MongoDB',
-      port: mongo.port,
-      protocol: MONGO_PROTOCOL,
-      requests: questions.map(({ command }) => mongoRequest(command)),
-    },
-  ];
-  if (!isScan && !bench.quick) for (const load of loads) await socketLoad({ ...load, connections: 8 }, WARM_UP_SECONDS);
-  const [unit, perAnswer] = isScan ? ['values/s', count] : ['/s', 1];
-  const figures: Figure[] = [];
-  for (const connections of concurrencies) {
-    const contestants = loads.map((load) => ({
-      name: `${title}, ${load.name}`,
-      run: async (seconds: number) => perAnswer * (await socketLoad({ ...load, connections }, seconds)),
+async function fill(
+  load: Load,
+  count: number,
+  client: CairnClient,
+  node: CairnNode,
+  collection: Collection,
+): Promise<void> {
+  const perBatch = Math.ceil(BATCH_BYTES / load.bytes);
+  for (let first = 0; first < count; first += perBatch) {
+    const puts = Array.from({ length: Math.min(perBatch, count - first) }, (_, i) => ({
+      put: `${load.name}:${String(first + i).padStart(9, '0')}`,
+      value: load.documentOf(first + i, count),
     }));
-    const [ours = [], theirs = []] = await interleave(bench.rounds, bench.seconds, contestants, bench.say);
-    figures.push(
-      ratioFigure(
-        `query-${name}-${connections}`,
-        `${title}, ${count.toLocaleString('en')} values, ${connections} in progress`,
-        bar,
-        { name: 'Cairn', unit, rounds: ours },
-        { name: 'MongoDB', unit, rounds: theirs },
-      ),
-    );
+    const documents = puts.map(({ put, value }): object => ({ _id: put, ...value }));
+    await Promise.all([client.batch(puts), collection.insertMany(documents)]);
   }
-  return figures;
+  for (const [i, fields] of load.indexes.entries()) {
+    await Promise.all([
+      createIndex(node, `index-${i}`, `${load.name}:`, [...fields]),
+      collection.createIndex(fields.map((field) => field.replace('[]', ''))),
+    ]);
+  }
 }
 
-async function run(bench: Bench): Promise<readonly Figure[]> {
-  const count = bench.quick ? 20_000 : ORDERS;
-  const mongo = await startMongo(bench.folder, MONGO_SETTINGS);
-  try {
-    await fillMongo(mongo, count);
-    const node = await startCairn(bench.folder, [`--block-cache-size-mb=${CACHE_GB * 1024}`]);
-    const buildSeconds = await fillCairn(node, count);
-    const figures: Figure[] = [];
-    const kinds = kindsOf(count);
-    for (const kind of kinds) figures.push(...(await measure(bench, node, mongo, kind, count)));
-    await node.child.stop();
-    const withDefaults = await startCairn(bench.folder);
-    for (const kind of kinds.filter(({ bar }) => bar !== BY_SCAN)) {
-      const named = { ...kind, name: `${kind.name}-default-cache`, title: `${kind.title}, Cairn's default cache` };
-      figures.push(...(await measure(bench, withDefaults, mongo, named, count)));
+async function expectSameResults({ count, callers }: Stores, call: Call): Promise<void> {
+  for (let turn = 0; turn < COMPARED_TURNS; turn++) {
+    const request = call.request(turn, count);
+    const expected = comparable(request, await callers.mongodb(request));
+    for (const via of INTERFACES) {
+      const found = comparable(request, await callers[via](request));
+      assert.deepEqual(found, expected, `the stores give different results (${via}) for ${JSON.stringify(request)}`);
     }
-    const title = `building two indexes over ${count.toLocaleString('en')} values`;
-    return [...figures, plainFigure('index-build', title, 's', [buildSeconds])];
-  } finally {
-    await mongo.stop();
   }
 }
 
-export const againstMongo: Row = { name: 'queries-mongodb', title: 'queries and aggregates beside MongoDB', run };
+/** Returns a function that calls for some seconds, and resolves with the milliseconds of one call. */
+function timer(caller: Caller, call: Call, count: number, firstTurn: number): (seconds: number) => Promise<number> {
+  let turn = firstTurn;
+  return async (seconds) => {
+    const [startMs, startTurn] = [performance.now(), turn];
+    do await caller(call.request(turn++, count));
+    while (performance.now() - startMs < seconds * 1000);
+    return (performance.now() - startMs) / (turn - startTurn);
+  };
+}
+
+/** Returns the milliseconds of each round, for each of the callers. */
+async function measure(bench: Bench, stores: Stores, call: Call, vias: readonly Interface[]): Promise<number[][]> {
+  await expectSameResults(stores, call);
+  const contestants = [...vias, 'mongodb' as const].map((name, i) => ({
+    name,
+    // Cairn's two callers begin at different turns, so that neither finds the other's blocks in the cache.
+    run: timer(stores.callers[name], call, stores.count, COMPARED_TURNS + i * 1_000_003),
+  }));
+  return interleave(bench.rounds, bench.seconds * ROUND_SHARE, contestants, () => {});
+}
+
+async function runLoad(bench: Bench, setting: Setting, load: Load): Promise<void> {
+  const nameOf = (via: Interface, call: string): string => queryFigureName(setting, via, load.name, call);
+  const viasOf = (call: string): Interface[] => INTERFACES.filter((via) => bench.wants(nameOf(via, call)));
+  const calls = Object.entries(load.calls).filter(([name]) => viasOf(name).length > 0);
+  if (calls.length === 0) return;
+  await using stack = new AsyncDisposableStack();
+  const stores = await openStores(bench, setting, load, stack);
+  const ratios: Record<Interface, number[]> = { client: [], http: [] };
+  for (const [name, call] of calls) {
+    const vias = viasOf(name);
+    const results = await measure(bench, stores, call, vias);
+    const theirs = { name: 'MongoDB', unit: 'ms', rounds: results.at(-1)! };
+    for (const [i, via] of vias.entries()) {
+      const ours = { name: 'Cairn', unit: 'ms', rounds: results[i]! };
+      const figure = ratioFigure(nameOf(via, name), `${load.name}, ${via}: ${call.title}`, BAR, ours, theirs);
+      ratios[via].push(figure.value);
+      bench.report(figure);
+    }
+  }
+  for (const via of INTERFACES.filter((each) => ratios[each].length > 1)) {
+    const mean = Math.exp(sum(ratios[via].map(Math.log)) / ratios[via].length);
+    bench.report(plainFigure(nameOf(via, 'mean'), `${load.name}, ${via}: geometric mean`, 'x', [mean]));
+  }
+}
+
+function runner(setting: Setting): (bench: Bench) => Promise<readonly Figure[]> {
+  return async (bench) => {
+    for (const load of Object.values(QUERY_LOADS)) await runLoad(bench, setting, load);
+    return [];
+  };
+}
+
+export const againstMongo: readonly Row[] = [
+  { name: 'queries-mongodb', title: 'the queries of three applications, beside MongoDB', run: runner('one') },
+  {
+    name: 'queries-cluster',
+    title: 'the same on three nodes, beside a replica set',
+    isLong: true,
+    run: runner('cluster'),
+  },
+  { name: 'queries-uncached', title: 'the same on ten times the cache', isLong: true, run: runner('uncached') },
+];
