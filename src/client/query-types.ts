@@ -37,7 +37,7 @@ export interface QueryOptions extends SelectionOptions, FieldsOptions {
   readonly sort?: readonly string[];
   /** The maximum number of items in total. Default: no limit. */
   readonly limit?: number;
-  /** Items in one page, at most 10,000. */
+  /** Items in one page, at most 10,000. By default, the first page has 1,000, or 2,000 with `fields` or `keysOnly`. */
   readonly pageItems?: number;
   /** Yields the keys without their values. */
   readonly keysOnly?: boolean;

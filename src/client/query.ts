@@ -15,6 +15,8 @@ import type { AggregateOptions, FilteredCountOptions, QueryOptions, SelectionOpt
 
 /** The first page is small, because the caller may leave its loop after a few items. */
 const FIRST_PAGE_ITEMS = 1000;
+/** Items without whole values cost so little that a second request would be a large share of their time. */
+const FIRST_PAGE_SMALL_ITEMS = 2000;
 /** The limit of a node. A sort without an index reads the whole prefix for each page. */
 const LATER_PAGE_ITEMS = 10_000;
 
@@ -46,7 +48,7 @@ async function* requestItems<Item extends object>(
   let cursor: string | null = null;
   while (left > 0) {
     const position = cursor === null ? [] : [`"cursor":${JSON.stringify(cursor)}`];
-    const limit = Math.min(left, options.pageItems ?? (cursor === null ? FIRST_PAGE_ITEMS : LATER_PAGE_ITEMS));
+    const limit = Math.min(left, cursor === null ? firstPageItems(options) : (options.pageItems ?? LATER_PAGE_ITEMS));
     const { json, stalenessMs } = await ask(calls, 'FIND', [...members, `"limit":${limit}`, ...position], options);
     const page = readPage(json);
     // `yield*` would wrap the array in a second asynchronous iterator.
@@ -55,6 +57,10 @@ async function* requestItems<Item extends object>(
     cursor = page.cursor;
     if (cursor === null) return;
   }
+}
+
+function firstPageItems({ pageItems, fields, keysOnly }: QueryOptions): number {
+  return pageItems ?? (fields !== undefined || keysOnly === true ? FIRST_PAGE_SMALL_ITEMS : FIRST_PAGE_ITEMS);
 }
 
 export async function aggregateAnswer(calls: Calls, options: AggregateOptions): Promise<QueryAnswer> {
@@ -79,7 +85,7 @@ export async function countMatches(
 export async function explanationOf(calls: Calls, options: QueryOptions & AggregateOptions): Promise<ExplanationJson> {
   const isAggregate = options?.groupBy !== undefined || options?.compute !== undefined;
   const members = isAggregate ? aggregateMembers(options) : queryMembers(options);
-  const limit = Math.min(options.limit || Number.POSITIVE_INFINITY, options.pageItems ?? FIRST_PAGE_ITEMS);
+  const limit = Math.min(options.limit || Number.POSITIVE_INFINITY, firstPageItems(options));
   const all = [...members, ...(isAggregate ? [] : [`"limit":${limit}`]), '"explain":true'];
   return parseJson((await ask(calls, isAggregate ? 'AGGREGATE' : 'FIND', all, options)).json) as ExplanationJson;
 }

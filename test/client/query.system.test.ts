@@ -92,6 +92,19 @@ test('a page gives the items of a range, whether or not some of its values have 
   for (const { keyBytes } of await all(cairn.query(options))) assert.equal(keyBytes.buffer.byteLength, keyBytes.length);
 });
 
+test('the first page is larger if its items have no whole values', async (t) => {
+  const { server, service } = await startServer(t);
+  const limits: unknown[] = [];
+  service.query = async (request) => {
+    limits.push(request.limit);
+    return Buffer.from(EMPTY_PAGE);
+  };
+  const cairn = clientOf(t, server.port);
+  for (const options of [{}, { fields: ['n'] }, { keysOnly: true }, { keysOnly: true, pageItems: 5 }])
+    await all(cairn.query({ prefix: '', ...options }));
+  assert.deepEqual(limits, [1000, 2000, 2000, 5]);
+});
+
 test('a mistake in a request rejects it, and says where it is', async (t) => {
   const cairn = node.client(t);
   const query = (options: unknown): Promise<unknown> => all(cairn.query(options as QueryOptions));
