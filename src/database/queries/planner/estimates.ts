@@ -205,12 +205,17 @@ async function count(sample: Sample, { paths, unions, countRows }: Contest, maxR
   for (const path of paths) rows.push(path.meetsOtherKeys ? noRows(false) : await countRows(sample, path, maxRows));
   const costOf = (i: number): number => (paths[i]!.meetsOtherKeys ? maxRows : rowsCost(rows[i]!));
   const leastCost = Math.min(...indexedPlans(paths, unions).map((plan) => sumOver(plan, costOf)));
-  const isCheap = paths[0]?.ordering === 'whole' && leastCost * sample.scale <= SCAN_HANDICAP_KEYS;
-  const isClear = paths.length === 1 && (leastCost === 0 || isCheap);
+  const isClear = paths.length === 1 && (leastCost === 0 || beatsAnyScan(paths[0]!, rows[0]!, sample.scale));
   const maxKeys = isClear ? KEYS_BESIDE_FEW_ROWS : Math.max(MIN_SAMPLE_KEYS, Math.floor(leastCost) + 1);
   const keys = await sample.countKeys(maxKeys);
   const areKeysExact = keys < maxKeys;
   return { scale: sample.scale, keys, areKeysExact, rows, matches: areKeysExact ? keys : Infinity };
+}
+
+/** A full page saves one range in order as large a share of its cost as it saves a scan. */
+function beatsAnyScan({ ordering, combinations }: AccessPath, rows: RowCount, scale: number): boolean {
+  const isOneRun = ordering === 'whole' && combinations === 1 && rows.irregular === 0;
+  return isOneRun && rows.isExact && rowsCost(rows) * scale <= SCAN_HANDICAP_KEYS;
 }
 
 function hasRareRivals(paths: readonly AccessPath[], { rows }: Counts): boolean {
