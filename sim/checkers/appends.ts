@@ -37,14 +37,19 @@ export function messageKey({ prefix }: RoomKeys, number: number): string {
   return prefix + String(number).padStart(16, '0');
 }
 
-/** Throws an InvariantViolation. */
-export function checkRoom(keys: RoomKeys, history: RowHistory, answers: readonly RoomAnswer[]): void {
-  checkMessages(keys, history);
+/** Throws an InvariantViolation. A call that is retried across a forced promotion may append twice. */
+export function checkRoom(
+  keys: RoomKeys,
+  history: RowHistory,
+  answers: readonly RoomAnswer[],
+  mayRepeat = false,
+): void {
+  checkMessages(keys, history, mayRepeat);
   checkJoins(keys, history);
   for (const answer of answers) checkAnswer(keys, history, answer);
 }
 
-function checkMessages(keys: RoomKeys, history: RowHistory): void {
+function checkMessages(keys: RoomKeys, history: RowHistory, mayRepeat: boolean): void {
   const counts = history.versionsOf(keys.counter);
   const revisionOfCall = new Map<string | null, number>();
   for (const [i, { payload, revision }] of counts.entries()) {
@@ -55,7 +60,8 @@ function checkMessages(keys: RoomKeys, history: RowHistory): void {
       throw broken(`expected ${key} @${revision}, found ${message?.payload ?? 'nothing'} @${message?.revision ?? 0}`);
     if (history.find(key, revision - 1) !== null) throw broken(`the append @${revision} has overwritten ${key}`);
     const first = revisionOfCall.get(message.payload) ?? -Infinity;
-    if (revision - first < RETENTION) throw broken(`call ${message.payload} has appended @${first} and @${revision}`);
+    if (revision - first < RETENTION && !mayRepeat)
+      throw broken(`call ${message.payload} has appended @${first} and @${revision}`);
     revisionOfCall.set(message.payload, revision);
   }
   const versions = history.keysUnder(keys.prefix).flatMap((key) => history.versionsOf(key));

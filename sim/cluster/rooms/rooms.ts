@@ -80,7 +80,7 @@ export class Rooms {
 
   /** Call it when all intents are resolved. If the history may lack answered writes, only its rows are checked. */
   check(history: RowHistory, { mayLoseWrites = false } = {}): void {
-    for (const room of this.#rooms) checkRoom(room, history, mayLoseWrites ? [] : room.answers);
+    for (const room of this.#rooms) checkRoom(room, history, mayLoseWrites ? [] : room.answers, mayLoseWrites);
     const rows = history.keysUnder(this.#options.prefix).flatMap((key) => history.versionsOf(key));
     if (!mayLoseWrites) checkPhantoms(this.#ranges, rows);
   }
