@@ -9,6 +9,7 @@ import { modelCompare, modelMatches, modelSortValue } from '../../../sim/checker
 import { RandomJson } from '../../encoding/json/filter/random-json.ts';
 import { modelGroups } from '../../../sim/checkers/queries/query-model.ts';
 import { SimRandom } from '../../../sim/ports/sim-random.ts';
+import { createIndexes } from './planner/indexed-world.ts';
 import { aggregate, keysOf, orderKey, orders, query, QueryWorld, TINY } from './query-world.ts';
 
 const ORDERS = { prefix: 'order:' };
@@ -81,9 +82,11 @@ test('a page that one node has filled still takes the earlier keys of a slower n
   assert.ok(world.nodes.reduce((sum, { queries }) => sum + queries.stats.examined, 0) < 60);
 });
 
-test('Rule steps-count-once: another replica goes on with an aggregate whose node has failed', async () => {
-  const world = await QueryWorld.start(3, { replicationFactor: 2, tuning: { queries: { stepKeys: 2 } } });
+async function sumAcrossFailures(index: 'n' | false): Promise<void> {
+  const tuning = { queries: { stepKeys: 2 }, planner: { minRowsOfPartition: 0 } };
+  const world = await QueryWorld.start(3, { replicationFactor: 2, tuning });
   await world.fill(orders(60));
+  if (index) await createIndexes(world, { n: { ...ORDERS, fields: ['n'] } });
   /** Lets a node fail that has answered some steps and has more to do. */
   const sumAcross = async (fail: (node: number) => void): Promise<unknown> => {
     await world.until(() => world.nodes.every(({ peers }) => peers.stats().peers.every(({ up }) => up)));
@@ -92,7 +95,7 @@ test('Rule steps-count-once: another replica goes on with an aggregate whose nod
     const before = world.nodes.map(({ queries }) => queries.stats.examined);
     const busy = (): number =>
       world.nodes.findIndex(({ queries }, i) => i > 0 && queries.stats.examined > before[i]! + 3);
-    const summing = aggregate(world.service, { ...ORDERS, compute: { sum: { $sum: 'n' } } });
+    const summing = aggregate(world.service, { ...ORDERS, compute: { sum: { $sum: 'n' } }, index });
     await world.until(() => busy() > 0);
     fail(busy());
     const { groups } = await world.run(summing);
@@ -102,7 +105,13 @@ test('Rule steps-count-once: another replica goes on with an aggregate whose nod
   const expected = [{ by: [], count: 60, values: { sum: 1770 } }];
   assert.deepEqual(await sumAcross((node) => world.network.breakConnections('n1', `n${node + 1}`)), expected);
   assert.deepEqual(await sumAcross((node) => world.kill(node)), expected);
-});
+}
+
+test('Rule steps-count-once: another replica goes on with an aggregate whose node has failed', () =>
+  sumAcrossFailures(false));
+
+test('Rule steps-count-once: another replica goes on within the partition whose index rows were being counted', () =>
+  sumAcrossFailures('n'));
 
 test('a node that is asked for a step checks the rights again, and refuses a task that is none', async () => {
   const world = await QueryWorld.start(3, { ...SHARDED, requestTimeoutMs: 200 });
