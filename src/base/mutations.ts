@@ -82,6 +82,7 @@ export const MUTATIONS = {
   'engine-snapshot-without-short-lived': 'a snapshot lacks the intents and commit records in front of the memtable',
   'engine-lost-chunks-skipped': 'a resumed snapshot omits the rows of the chunks that were lost with the connection',
   'engine-slow-reader-waited-for': 'a snapshot waits without a limit for readers of the data that it replaces',
+  'engine-lent-block-not-pinned': 'the cache reuses the memory of a block that a worker reads',
   'engine-pinned-block-evicted': 'the cache reuses the memory of a block in which a cursor stands',
   'engine-passed-record-not-copied': 'a reverse scan keeps a view of a block that its cursor has left',
   'engine-compacts-over-holes': 'a compaction skips the damaged blocks of a replica that has not been repaired',

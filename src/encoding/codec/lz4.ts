@@ -17,6 +17,11 @@ const MIN_FRONT_BYTES = 20;
 /** Gives the last sequence a match of 4 bytes, and begins a sequence whose literals are the next 4 bytes. */
 const BACK_SEQUENCE = [1, 0, 0x40];
 export const LZ4_BACK_MARGIN_BYTES = 8;
+/** The token of a last sequence describes a match of this length. */
+const JOINING_MATCH_BYTES = 4;
+
+/** Scratch of `lz4DecompressAll`. */
+let joined = new Uint8Array(0);
 
 /**
  * The result is native memory. It is freed only when the event loop of its thread turns after the
@@ -79,6 +84,40 @@ export function lz4DecompressWithMargins(
   } finally {
     bytes.set(oldFront, from);
     bytes.set(oldBack, end);
+  }
+}
+
+/**
+ * Decompresses several results of `lz4Compress` in one call of the library, whose allocation costs as much as expanding
+ * 4 KB. The inputs become one LZ4 block, in which the last sequence of each gets a match. Returns views of one new
+ * buffer, or null if the library rejects the block. `lz4Decompress` then tells which input is malformed. The caller
+ * limits the declared sizes.
+ */
+export function lz4DecompressAll(inputs: readonly Uint8Array[]): Uint8Array[] | null {
+  const inputBytes = inputs.reduce((sum, { length }) => sum + length, 0);
+  if (joined.length < inputBytes) joined = new Uint8Array(2 * inputBytes);
+  let end = LZ4_PREFIX_BYTES;
+  let outputBytes = 0;
+  for (const input of inputs) {
+    if (input.length <= LZ4_PREFIX_BYTES) return null;
+    joined.set(input.subarray(LZ4_PREFIX_BYTES), end);
+    end += input.length - LZ4_PREFIX_BYTES;
+    // The distance of the match.
+    joined[end++] = 1;
+    joined[end++] = 0;
+    outputBytes += readUint32(input, 0) + JOINING_MATCH_BYTES;
+  }
+  writeUint32(joined, 0, outputBytes - JOINING_MATCH_BYTES);
+  try {
+    const { buffer, byteOffset } = lz4Decompress(joined.subarray(0, end - 2), outputBytes, 'joined blocks');
+    let at = byteOffset;
+    return inputs.map((input) => {
+      const output = new Uint8Array(buffer, at, readUint32(input, 0));
+      at += output.length + JOINING_MATCH_BYTES;
+      return output;
+    });
+  } catch {
+    return null;
   }
 }
 

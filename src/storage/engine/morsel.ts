@@ -8,6 +8,7 @@ import type { Memtable } from '../lsm/memtable/memtable.ts';
 import { RowLister, type RowList } from '../lsm/memtable/row-list.ts';
 import { LATEST, makeRowKey, readSpace, SPACE_BYTES, writeSpace } from '../lsm/row-key.ts';
 import { RangePrefix } from '../lsm/table/key-prefixes.ts';
+import type { TableReader } from '../lsm/table/table-reader.ts';
 import { mayHaveRows, type RowBounds, type ScanRange } from './range-cursors.ts';
 import type { OpenTable } from './tree/table-store.ts';
 
@@ -82,6 +83,25 @@ function endAfterSmallTables(
     if (bytes > maxBytes) bounds.endAt(file.smallestRow);
     bytesBySpace.set(space, bytes + reader.meta.properties.rawBytes);
   }
+}
+
+/** The numbers of the blocks of a table that may have rows of the range. */
+export function blocksOf(table: OpenTable, { spaces, startKey, endKey }: ScanRange): number[] {
+  const bounds = new MorselBounds(startKey, endKey);
+  const blocks: number[] = [];
+  for (const space of spacesIn(table, spaces)) {
+    if (!mayHaveRows(table, bounds.in(space))) continue;
+    const { first, last } = blockSpan(table.reader, bounds.lower, bounds.upper);
+    for (let block = first; block <= last; block++) blocks.push(block);
+  }
+  return blocks;
+}
+
+/** The first and the last block that may have rows in [lower, upper). */
+export function blockSpan(table: TableReader, lower: Uint8Array, upper: Uint8Array): { first: number; last: number } {
+  const { index } = table.meta;
+  const first = Math.max(0, index.find(lower, 0, lower.length, LATEST));
+  return { first, last: index.find(upper, 0, upper.length, LATEST) };
 }
 
 function spacesIn({ file }: OpenTable, spaces: readonly number[]): number[] {

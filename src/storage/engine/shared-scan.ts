@@ -3,6 +3,7 @@ import type { DirectoryKeys } from '../../encoding/codec/keyring.ts';
 import type { Cursor } from '../lsm/cursor.ts';
 import { VisibleCursor } from '../lsm/cursors/visible-cursor.ts';
 import { RowListCursor, type RowList } from '../lsm/memtable/row-list.ts';
+import type { LentBlocks } from './cache/lent-blocks.ts';
 import type { DamageNote } from './damage/read-errors.ts';
 import type { SyncBlockSource, SharedTable } from './jobs/sync-block-source.ts';
 import { mayHaveRows, mergeSpaces, openTables, type ScanRange } from './range-cursors.ts';
@@ -21,8 +22,10 @@ export interface SharedScan {
   readonly clockSteps: ClockSteps;
 }
 
-export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: string, note: DamageNote): SharedTable {
-  return { file, path, keyId, properties: meta.properties, index: meta.index.arrays, filter: meta.filter, note };
+export function shareTable(table: OpenTable, path: string, note: DamageNote, lent?: LentBlocks): SharedTable {
+  const { meta, keyId } = table.reader;
+  const { properties, index, filter } = meta;
+  return { file: table.file, path, keyId, properties, index: index.arrays, filter, note, lent };
 }
 
 /**

@@ -84,7 +84,8 @@ export class ScanPool {
   /** Begins the first morsel of a range, with what the engine has now. Ask `hasRoom` first. */
   begin(range: ScanRange, bytes: number, reduction: Reduction | MorselJob): Morsel {
     const { engine, executor } = this.#options;
-    const shared = engine.shareMorsel(range, bytes);
+    // Queries are repeated, and need the values. Exports are not repeated, and counts need only the keys.
+    const shared = engine.shareMorsel(range, bytes, reduction.kind === 'job' && reduction.skipsValues !== true);
     const output = reduction.kind === 'lines' ? this.#takeOutput() : NO_OUTPUT;
     const dropped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     this.#freeMorsels--;

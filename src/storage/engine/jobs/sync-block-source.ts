@@ -7,13 +7,13 @@ import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.ts';
 import { decodeBlock, tableIdentity } from '../../lsm/table/block-codec.ts';
 import type { TableProperties } from '../../lsm/table/properties.ts';
 import type { TableFile } from '../../lsm/version/table-file.ts';
-import { LATEST } from '../../lsm/row-key.ts';
 import { Block, type ReadKind } from '../../lsm/table/block.ts';
 import { TableIndex, type IndexArrays } from '../../lsm/table/table-index.ts';
 import { parseTableMeta, type TableMeta } from '../../lsm/table/table-meta.ts';
 import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.ts';
 import type { SyncDisk, SyncFile } from '../../../ports/disk.ts';
 import { readExactlySync } from '../../../ports/file-io.ts';
+import { BorrowedBlocks, type LentBlocks } from '../cache/lent-blocks.ts';
 import {
   asCorruption,
   checkTableSize,
@@ -22,6 +22,8 @@ import {
   writeDamageNote,
   type DamageNote,
 } from '../damage/read-errors.ts';
+import { blockSpan } from '../morsel.ts';
+import { BlocksAhead } from './blocks-ahead.ts';
 
 /** An open table of the main thread. */
 export interface SharedTable {
@@ -33,6 +35,7 @@ export interface SharedTable {
   readonly filter: Uint8Array;
   /** All tables of a job share one note. */
   readonly note: DamageNote;
+  readonly lent?: LentBlocks | undefined;
 }
 
 /** Larger blocks get memory of their own. */
@@ -67,14 +70,15 @@ export class SyncBlockSource implements BlockSource {
   readonly #files = new Map<number, SyncFile>();
   /** The files of these tables are opened when they are needed. */
   readonly #attached = new Map<number, SharedTable>();
+  readonly #borrowed = new Map<number, BorrowedBlocks>();
   /** The buffer for stored blocks. A new array for each block left megabytes of garbage. */
   readonly #scratch = new Uint8Array(SCRATCH_BYTES);
   #slab = new ArrayBuffer(0);
   #slabUsed = SLAB_BYTES;
   readonly #room: Uint8Array;
   #roomUsed = 0;
-  /** The stored blocks that were read ahead, as views of `#room`, by table and index. */
-  readonly #ahead = new Map<number, Map<number, Uint8Array>>();
+  /** The blocks that were read ahead into `#room`, by table. */
+  readonly #ahead = new Map<number, BlocksAhead>();
 
   /** `room` is memory for `readAhead`. See `decodeBlock` for `expandsValues`. */
   constructor(disk: SyncDisk, keys: DirectoryKeys, room: Uint8Array = new Uint8Array(0), expandsValues = true) {
@@ -111,6 +115,7 @@ export class SyncBlockSource implements BlockSource {
     const { keyId, properties, index, filter } = table;
     const { fileNumber, sizeBytes } = table.file;
     this.#attached.set(fileNumber, table);
+    if (table.lent !== undefined) this.#borrowed.set(fileNumber, new BorrowedBlocks(table.lent));
     const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
     const meta = { fileNumber, cipher, sizeBytes, properties, index: new TableIndex(index) };
     return new TableReader({ ...meta, filter, filterError: undefined }, this);
@@ -120,11 +125,14 @@ export class SyncBlockSource implements BlockSource {
    * Reads the blocks that may have rows in [lower, upper) at once, if they fit into the read-ahead buffer. That saves a
    * system call and an allocation for each block.
    */
-  readAhead({ fileNumber, meta: { index } }: TableReader, lower: Uint8Array, upper: Uint8Array): void {
+  readAhead(table: TableReader, lower: Uint8Array, upper: Uint8Array): void {
     if (this.#room.length === 0) return;
-    const first = Math.max(0, index.find(lower, 0, lower.length, LATEST));
-    const last = index.find(upper, 0, upper.length, LATEST);
-    const { offsets } = index.arrays;
+    const { fileNumber, meta } = table;
+    const borrowed = this.#borrowed.get(fileNumber);
+    let { first, last } = blockSpan(table, lower, upper);
+    while (first < last && borrowed?.has(first)) first++;
+    while (first < last && borrowed?.has(last)) last--;
+    const { offsets } = meta.index.arrays;
     const start = offsets[first]!;
     const bytes = offsets[last + 1]! - start;
     if (last <= first || this.#roomUsed + bytes > this.#room.length) return;
@@ -136,9 +144,10 @@ export class SyncBlockSource implements BlockSource {
       if (error instanceof CorruptionError) return;
       throw error;
     }
-    const blocks = this.#ahead.get(fileNumber) ?? new Map<number, Uint8Array>();
-    this.#ahead.set(fileNumber, blocks);
-    for (let i = first; i <= last; i++) blocks.set(i, stored.subarray(offsets[i]! - start, offsets[i + 1]! - start));
+    const blocks = this.#ahead.getOrInsertComputed(fileNumber, () => new BlocksAhead(meta));
+    for (let i = first; i <= last; i++) {
+      if (!borrowed?.has(i)) blocks.add(i, stored.subarray(offsets[i]! - start, offsets[i + 1]! - start));
+    }
   }
 
   /** Frees the read-ahead buffer, which invalidates all open cursors. */
@@ -149,7 +158,7 @@ export class SyncBlockSource implements BlockSource {
 
   getCached(reader: TableReader, index: number): Block {
     try {
-      return this.#readBlock(reader, index);
+      return this.#borrowed.get(reader.fileNumber)?.get(index) ?? this.#readBlock(reader, index);
     } catch (error) {
       throw this.noteDamage(error, reader, index);
     }
@@ -173,7 +182,10 @@ export class SyncBlockSource implements BlockSource {
   #readBlock({ fileNumber, meta }: TableReader, index: number): Block {
     const { offset, sizeBytes } = meta.index.handle(index);
     const file = this.#fileOf(fileNumber);
-    let stored = this.#ahead.get(fileNumber)?.get(index);
+    const ahead = this.#ahead.get(fileNumber);
+    const decoded = ahead?.takeDecoded(index);
+    if (decoded !== undefined) return new Block(decoded, file.path);
+    let stored = ahead?.stored(index);
     if (stored === undefined) {
       stored = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
       read(file, stored, offset);

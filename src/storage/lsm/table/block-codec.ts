@@ -133,12 +133,36 @@ export function decodeBlock(
  */
 export function decodeBlockUpTo(
   maxBytes: number,
-  { fileNumber, cipher }: TableIdentity,
+  table: TableIdentity,
   offset: number,
   bytes: Uint8Array,
   decoder?: Lz4Decoder,
   expandsValues = true,
 ): Uint8Array | null {
+  const where = (): string => blockName(table.fileNumber, offset);
+  const payload = payloadOf(table, offset, bytes);
+  const stored = compressionOf(bytes);
+  const compression = stored === COMPRESSION_VALUES && !expandsValues ? COMPRESSION_NONE : stored;
+  if (maxBytes < Infinity && decodedBytes(payload, compression, where) > maxBytes) return null;
+  switch (compression) {
+    case COMPRESSION_NONE:
+      return payload;
+    case COMPRESSION_LZ4:
+      return decoder?.decompress(payload) ?? lz4Decompress(payload, MAX_BLOCK_BYTES, where());
+    case COMPRESSION_VALUES:
+      return expandValues(payload, where(), decoder);
+    default:
+      throw new CorruptionError(where(), 'a known compression (0, 1 or 2)', `${compression}`);
+  }
+}
+
+/** The compression that a stored block declares. Only `payloadOf` verifies it. */
+export function compressionOf(bytes: Uint8Array): number {
+  return bytes[bytes.length - BLOCK_TRAILER_BYTES]! & ~BLOCK_ENCRYPTED;
+}
+
+/** Verifies and decrypts a stored block. The result may still be compressed. */
+export function payloadOf({ fileNumber, cipher }: TableIdentity, offset: number, bytes: Uint8Array): Uint8Array {
   const where = (): string => blockName(fileNumber, offset);
   const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;
   if (trailerAt <= 0) {
@@ -160,19 +184,7 @@ export function decodeBlockUpTo(
   } else if (isEncrypted) {
     throw new CorruptionError(where(), 'an unencrypted block, because the footer names no key', 'an encrypted block');
   }
-  const stored = encoding & ~BLOCK_ENCRYPTED;
-  const compression = stored === COMPRESSION_VALUES && !expandsValues ? COMPRESSION_NONE : stored;
-  if (maxBytes < Infinity && decodedBytes(payload, compression, where) > maxBytes) return null;
-  switch (compression) {
-    case COMPRESSION_NONE:
-      return payload;
-    case COMPRESSION_LZ4:
-      return decoder?.decompress(payload) ?? lz4Decompress(payload, MAX_BLOCK_BYTES, where());
-    case COMPRESSION_VALUES:
-      return expandValues(payload, where(), decoder);
-    default:
-      throw new CorruptionError(where(), 'a known compression (0, 1 or 2)', `${compression}`);
-  }
+  return payload;
 }
 
 function decodedBytes(payload: Uint8Array, compression: number, where: () => string): number {
