@@ -15,7 +15,7 @@ test('the runs of a budget share its steps, and work outside of them has no limi
 test('a path reader stays correct after a budget has ended a read', () => {
   const reader = new PathReader();
   const values = reader.add({ steps: ['a'] });
-  const [long, without] = [Buffer.from(`{"a":1${',"b":1'.repeat(100)}}`), Buffer.from('{"b":1}')];
+  const [long, without] = [Buffer.from(`{"a":1${',"b":1'.repeat(100)},"a":2}`), Buffer.from('{"b":1}')];
   assert.throws(() => new WorkBudget(40).run(() => reader.read(long, 0, long.length)), { code: 'too_large' });
   assert.equal(values.count, 1);
   reader.read(without, 0, without.length);

@@ -16,8 +16,8 @@ import { NumberParts } from '../../codec/number-parts.ts';
 import { PathReader } from './path-reader.ts';
 import type { PathValues } from './path-values.ts';
 import { parsePath } from './path.ts';
-import { compileRegex } from './regex.ts';
-import { cachedViewOf } from './skip.ts';
+import { MAX_SEARCHES, Prefilter, type Alternatives } from './prefilter.ts';
+import { compileRegex, type Regex } from './regex.ts';
 import { StringSearch } from './string-search.ts';
 import { compareStrings } from './strings.ts';
 import { compareAsText, kindAt, Rank, rankAt } from './values.ts';
@@ -54,8 +54,9 @@ export class Matcher {
   /** Each `$elemMatch` has its own reader. */
   readonly #elementReaders: PathReader[] = [];
   readonly #test: Test;
-  /** A string that every matching value contains. Most values of a scan lack it, and are skipped without a walk. */
-  readonly #required: StringSearch | null;
+  /** Most values of a scan lack a string that the filter requires, and are skipped without a walk. */
+  readonly #prefilter: Prefilter;
+  readonly #regexes = new Map<Condition, Regex>();
   readonly #ordersTimes: boolean;
   #regexStepsLeft = 0;
   #comparisonsLeft = 0;
@@ -67,8 +68,8 @@ export class Matcher {
   constructor(filter: FilterNode, reader = new PathReader(), ordersTimes = true) {
     this.#ordersTimes = ordersTimes;
     this.#reader = reader;
-    this.#required = requiredString(filter);
     this.#test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
+    this.#prefilter = new Prefilter(this.#requiredStrings(filter));
   }
 
   /** The value must be valid JSON. If it matches, the reader has read it. Throws `query_too_slow`. */
@@ -87,15 +88,32 @@ export class Matcher {
   /** Works like `matches`, within what is left of the limits. */
   matchesPart(bytes: Uint8Array, start: number, end: number): boolean {
     spend(1 + (end - start) / 64);
-    if (this.#required?.mayBeIn(bytes, cachedViewOf(bytes), start, end) === false) return false;
+    if (this.#prefilter.rulesOutIfWorthwhile(bytes, start, end)) return false;
     this.#reader.read(bytes, start, end);
-    return this.#test();
+    try {
+      return this.#test();
+    } catch (error) {
+      // Whether a value exceeds a limit must not depend on the values before it.
+      if ((error as CairnError).code === 'query_too_slow' && this.#prefilter.rulesOut(bytes, start, end)) return false;
+      throw error;
+    }
   }
 
   /** Drops the reference to the last value. Call this before the matcher becomes idle. */
   release(): void {
     this.#reader.release();
     for (const reader of this.#elementReaders) reader.release();
+  }
+
+  #requiredStrings(filter: FilterNode): Alternatives[] {
+    return conjuncts(filter).flatMap((part) => {
+      if (part.op === '$elemMatch') return this.#requiredStrings(part.filter);
+      if (part.op === '$regex') return this.#regexes.get(part)!.required;
+      const operands = part.op === '$eq' || part.op === '$in' ? operandsOf(part) : [];
+      if (operands.length === 0 || operands.length > MAX_SEARCHES) return [];
+      const areStrings = operands.every((operand) => typeof operand === 'string');
+      return areStrings ? [operands.map((operand) => new StringSearch(operand, 'whole'))] : [];
+    });
   }
 
   /** Charges the worst-case cost of a condition before it is evaluated. */
@@ -201,6 +219,7 @@ export class Matcher {
     if (condition.op !== '$regex') return comparison(condition.op, condition.operand, this.#ordersTimes);
     const regex = compileRegex(condition.pattern, '/filter');
     this.instructions += regex.instructions;
+    this.#regexes.set(condition, regex);
     return (bytes, start, end) => {
       if (rankAt(bytes, start) !== Rank.string) return false;
       const { isMatch, steps } = regex.search(bytes, start, end, this.#regexStepsLeft);
@@ -225,15 +244,6 @@ export class Matcher {
 
 function comparisonsOf(condition: ValueCondition): number {
   return condition.op === '$in' ? 32 - Math.clz32(condition.operands.length) : 1;
-}
-
-/** The longest string is likely to be the rarest. */
-function requiredString(filter: FilterNode): StringSearch | null {
-  let longest = '';
-  for (const part of conjuncts(filter))
-    if (part.op === '$eq' && typeof part.operand === 'string' && part.operand.length > longest.length)
-      longest = part.operand;
-  return longest === '' ? null : new StringSearch(longest);
 }
 
 function hasArrayOfSize(values: PathValues, size: number): boolean {

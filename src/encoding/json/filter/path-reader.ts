@@ -3,6 +3,9 @@
 // the reader walks a value's bytes once: it follows the members that the tree has, skips all others,
 // and notes offsets. It allocates nothing, and checks nothing, because stored JSON is valid.
 //
+// If an object repeats a name, the last member counts. So the walk can end after the members that it needs only if a
+// search shows that their names do not occur again.
+//
 // A *numeral* is a name of digits, as in `items.0`. In an array it selects the element at that position, and the members
 // of that name in the array's objects. An element that has such a member is not selected itself. So no value is reached
 // in two ways, which would take exponential time for a path such as `0.0.0`.
@@ -11,7 +14,9 @@ import { equalRanges } from '../../../base/bytes.ts';
 import { arrayIndex } from '../pointer.ts';
 import { PathValues } from './path-values.ts';
 import type { Path } from './path.ts';
+import { Prefilter } from './prefilter.ts';
 import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.ts';
+import { StringSearch } from './string-search.ts';
 import { bytesOfString, unescapeInto } from './strings.ts';
 import { spend } from '../work-budget.ts';
 
@@ -21,6 +26,10 @@ const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const NO_NAME = new Uint8Array(0);
+/** The rest of a value is searched instead of walked if its size is in this range. A walk skips long strings faster. */
+const MIN_SEARCHED_BYTES = 128;
+const MAX_SEARCHED_BYTES = 16 << 10;
+const MAX_SEARCHED_NAMES = 2;
 
 /** A node of the tree of paths. */
 class Step {
@@ -78,6 +87,9 @@ export class PathReader {
   #name = new Uint8Array(4);
   readonly #hasNumerals: boolean;
   #objects = 0;
+  /** The names with which paths begin, and the search for them. */
+  readonly #topNames: string[] = [];
+  #topNamesFilter: Prefilter | null = null;
 
   /** Without numerals, a name of digits is like any other name. Indexes from before cluster version 22 read so. */
   constructor(hasNumerals = true) {
@@ -126,6 +138,8 @@ export class PathReader {
     if (known !== null) return known;
     const child = new Step(name);
     parent.children.push(child);
+    if (parent === this.#root) this.#topNames.push(text);
+    this.#topNamesFilter = null;
     parent.childLengths |= 1 << name.length;
     if (name.length + 4 > this.#name.length) this.#name = new Uint8Array(name.length + 4);
     if (this.#hasNumerals) child.position = arrayIndex(text) ?? -1;
@@ -192,6 +206,7 @@ export class PathReader {
   #object(step: Step, bytes: Uint8Array, words: DataView, start: number, end: number, isElement: boolean): number {
     spend(1 + step.further.length / 8);
     const object = ++this.#objects;
+    let unseen = step.children.length;
     let at = skipMembers(bytes, words, start + 1, end, step.childLengths);
     while (at < end && bytes[at] === QUOTE) {
       spend(0.5 + step.further.length / 8);
@@ -210,8 +225,10 @@ export class PathReader {
         at = skipValue(bytes, words, at, end);
       } else {
         if (child.seenIn === object) forget(child, start);
+        else unseen--;
         child.seenIn = object;
         at = this.#value(child, bytes, words, at, end);
+        if (unseen === 0 && step === this.#root && !isElement && this.#maySkipRest(bytes, at, end)) return end;
       }
       at = skipMembers(bytes, words, at, end, step.childLengths);
     }
@@ -225,6 +242,14 @@ export class PathReader {
       }
     }
     return at + 1;
+  }
+
+  /** Whether no path needs the rest of the whole value, in which each top name has been found. */
+  #maySkipRest(bytes: Uint8Array, at: number, end: number): boolean {
+    if (end - at < MIN_SEARCHED_BYTES || end - at > MAX_SEARCHED_BYTES) return false;
+    if (this.#topNames.length > MAX_SEARCHED_NAMES || this.#root.values !== null) return false;
+    this.#topNamesFilter ??= new Prefilter([this.#topNames.map((name) => new StringSearch(name, 'whole'))]);
+    return this.#topNamesFilter.rulesOutIfWorthwhile(bytes, at, end);
   }
 }
 

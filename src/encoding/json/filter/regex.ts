@@ -2,9 +2,10 @@ import { equalRanges } from '../../../base/bytes.ts';
 import { errorOrThrow } from '../../../base/errors.ts';
 import type { Search } from '../schema/metered-dfa.ts';
 import { chargedPattern, Pattern } from '../schema/pattern.ts';
+import type { Alternatives } from './prefilter.ts';
 import { invalidQuery, queryTooLarge } from './refusal.ts';
+import { StringSearch } from './string-search.ts';
 import { hasEscapes, unescapeInto } from './strings.ts';
-import { stringAt } from './values.ts';
 import { spend } from '../work-budget.ts';
 
 /** The limit for all patterns of a filter. It takes some 15 ms to compile 1,000 instructions. */
@@ -27,6 +28,8 @@ const TOKEN = /\\[pPu]\{[^}]*\}|\\[^]|\[(?:\\[^]|[^\]\\])*\]?|\{(\d+)(?:,(\d*))?
 /** A `$regex`. Its spans are those of JSON strings, with their quotes. */
 export interface Regex {
   readonly instructions: number;
+  /** Strings that every match contains. */
+  readonly required: readonly Alternatives[];
   search(bytes: Uint8Array, start: number, end: number, maxSteps: number): Search;
 }
 
@@ -55,7 +58,8 @@ function compilePattern(source: string, where: string): Regex {
     const pattern = new Pattern(ignoresCase ? source.slice(IGNORE_CASE.length) : source, ignoresCase);
     return {
       instructions: pattern.instructions,
-      search: (bytes, start, end, maxSteps) => pattern.search(stringAt(bytes, start, end), maxSteps, FALLBACK_WEIGHT),
+      required: pattern.required,
+      search: (bytes, start, end, maxSteps) => pattern.search(bytes, start, end, maxSteps, FALLBACK_WEIGHT),
     };
   } catch (error) {
     throw invalidQuery(where, errorOrThrow(error).message);
@@ -80,12 +84,16 @@ function expandedLength(source: string): number {
 /** A pattern without operators is a comparison of bytes. It needs no RE2 and takes no steps. */
 class Literal implements Regex {
   readonly instructions = 0;
+  readonly required: readonly Alternatives[];
+  readonly #search: StringSearch;
   readonly #text: Buffer;
   readonly #isAtStart: boolean;
   readonly #isAtEnd: boolean;
   readonly #short = new Uint8Array(MAX_SHORT_STRING_BYTES + 3);
 
   constructor(text: string, isAtStart: boolean, isAtEnd: boolean) {
+    this.#search = new StringSearch(text, isAtStart && isAtEnd ? 'whole' : 'part');
+    this.required = [[this.#search]];
     this.#text = Buffer.from(text);
     this.#isAtStart = isAtStart;
     this.#isAtEnd = isAtEnd;
@@ -100,6 +108,7 @@ class Literal implements Regex {
     // With `^`, decoding one byte more than the literal is enough to tell whether the string ends there.
     const needed = this.#isAtStart ? Math.min(length, this.#text.length + 1) : length;
     spend(needed / 8);
+    if (!this.#isAtStart && !this.#search.mayBeIn(bytes, start, end)) return false;
     if (!hasEscapes(bytes, start + 1, start + 1 + needed)) return this.#isIn(bytes, start + 1, end - 1);
     const characters = needed <= MAX_SHORT_STRING_BYTES ? this.#short : new Uint8Array(needed + 3);
     return this.#isIn(characters, 0, unescapeInto(bytes, start + 1, end - 1, characters, needed));

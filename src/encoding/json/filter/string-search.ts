@@ -1,48 +1,70 @@
-import { equalRanges } from '../../../base/bytes.ts';
+import { cachedViewOf } from './skip.ts';
 
+const SLASH = 0x2f;
 const BACKSLASH = 0x5c;
+const LETTER_U = 0x75;
 const ONES = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 const BACKSLASHES = BACKSLASH * ONES;
 
 /**
- * Quickly rules out that JSON text contains a given string, as a name or a value. Text without backslashes can spell
- * the string in only one way. The search ignores the JSON structure, and compares the first and last character at eight
- * offsets at once. This takes a third of the time of a `PathReader` pass.
+ * Quickly rules out that JSON text contains given characters in a name or a string. Only the escapes `\u` and `\/` can
+ * spell them differently than `JSON.stringify` does. The search ignores the JSON structure, and compares the first and
+ * last character at eight offsets at once. This takes a quarter of the time of a `PathReader` pass.
  */
 export class StringSearch {
-  /** The string with its quotes. */
+  /** The number of bytes that are searched for. */
+  readonly length: number;
+  /** The characters as JSON. A whole string has its quotes. */
   readonly #text: Uint8Array;
-  readonly #firsts: number;
-  readonly #lasts: number;
+  readonly #quoteBytes: number;
+  readonly #hasSlash: boolean;
+  /** A search gives up after this many further comparisons, so repetitive text cannot make it quadratic. */
+  #comparisonsLeft = 0;
 
-  constructor(string: string) {
-    this.#text = Buffer.from(JSON.stringify(string));
-    this.#firsts = Math.imul(this.#text[1]!, ONES);
-    this.#lasts = Math.imul(this.#text.at(-2)!, ONES);
+  constructor(characters: string, extent: 'whole' | 'part') {
+    const json = Buffer.from(JSON.stringify(characters));
+    this.#quoteBytes = extent === 'whole' ? 1 : 0;
+    this.#text = new Uint8Array(extent === 'whole' ? json : json.subarray(1, -1));
+    this.length = this.#text.length;
+    this.#hasSlash = characters.includes('/');
   }
 
-  /** False if the string is certainly not in the span. */
-  mayBeIn(bytes: Uint8Array, words: DataView, start: number, end: number): boolean {
-    const toLast = this.#text.length - 2;
+  /** False if the characters are certainly not in the span. */
+  mayBeIn(bytes: Uint8Array, start: number, end: number): boolean {
+    const text = this.#text;
+    if (text.length === 2 * this.#quoteBytes) return true;
+    const words = cachedViewOf(bytes);
+    const toFirst = this.#quoteBytes;
+    const toLast = text.length - 1 - 2 * toFirst;
+    const firsts = Math.imul(text[toFirst]!, ONES);
+    const lasts = Math.imul(text[toFirst + toLast]!, ONES);
     const stop = end - toLast - 8;
-    let at = start;
-    for (; (at = nextCandidate(words, at, stop, this.#firsts, this.#lasts, toLast)) < stop; at += 8)
+    let at = start + toFirst;
+    this.#comparisonsLeft = end - start;
+    for (; (at = nextCandidate(words, at, stop, firsts, lasts, toLast)) < stop; at += 8)
       if (this.#mayBeginIn(bytes, at, at + 8, end)) return true;
-    return this.#mayBeginIn(bytes, at, end - 1, end);
+    return this.#mayBeginIn(bytes, at, end, end);
   }
 
+  /** Whether the first character, or an escape that could hide any of the characters, is in [from, to). */
   #mayBeginIn(bytes: Uint8Array, from: number, to: number, end: number): boolean {
     const text = this.#text;
+    const toFirst = this.#quoteBytes;
     for (let at = from; at < to; at++) {
-      if (bytes[at + 1] === BACKSLASH) return true;
-      if (bytes[at] === text[0] && at + text.length <= end && equalRanges(text, 0, bytes, at, text.length)) return true;
+      const byte = bytes[at];
+      if (byte === BACKSLASH && (bytes[at + 1] === LETTER_U || (this.#hasSlash && bytes[at + 1] === SLASH)))
+        return true;
+      if (byte !== text[toFirst] || at - toFirst + text.length > end) continue;
+      let same = 0;
+      while (same < text.length && bytes[at - toFirst + same] === text[same]) same++;
+      if (same === text.length || (this.#comparisonsLeft -= same) < 0) return true;
     }
     return false;
   }
 }
 
-/** The first group of 8 offsets in which the string may begin, or that a backslash follows. */
+/** The first group of 8 offsets that has a backslash, or in which the characters may begin. */
 function nextCandidate(
   words: DataView,
   start: number,
@@ -53,8 +75,8 @@ function nextCandidate(
 ): number {
   let at = start;
   for (; at < stop; at = (at + 8) | 0) {
-    const low = words.getInt32((at + 1) | 0, true);
-    const high = words.getInt32((at + 5) | 0, true);
+    const low = words.getInt32(at, true);
+    const high = words.getInt32((at + 4) | 0, true);
     const x = (low ^ firsts) | (words.getInt32((at + toLast) | 0, true) ^ lasts);
     const y = (high ^ firsts) | (words.getInt32((at + toLast + 4) | 0, true) ^ lasts);
     if (((zeros(x) | zeros(y) | zeros(low ^ BACKSLASHES) | zeros(high ^ BACKSLASHES)) & HIGH_BITS) !== 0) break;

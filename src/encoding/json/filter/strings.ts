@@ -70,7 +70,8 @@ export function compareStrings(
   return aEnd - i - (bEnd - j);
 }
 
-function codePointAt(bytes: Uint8Array, at: number): number {
+/** The character that begins at `at`, verbatim or as an escape. */
+export function codePointAt(bytes: Uint8Array, at: number): number {
   const first = bytes[at]!;
   if (first === BACKSLASH) return escapeAt(bytes, at);
   if (first < 0x80) return first;
@@ -95,7 +96,7 @@ function hexAt(bytes: Uint8Array, at: number): number {
 }
 
 /** How many bytes of the text stand for the code point at `at`. */
-function widthAt(bytes: Uint8Array, at: number, point: number): number {
+export function widthAt(bytes: Uint8Array, at: number, point: number): number {
   if (bytes[at] !== BACKSLASH) return utf8Width(point);
   if (bytes[at + 1] !== LETTER_U) return 2;
   return point < 0x10000 ? 6 : 12;

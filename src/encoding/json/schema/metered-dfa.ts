@@ -6,6 +6,7 @@
 // re2js declares the DFA's methods but does not document them, so package.json pins its version.
 
 import type { RE2JS } from 're2js';
+import { codePointAt, widthAt } from '../filter/strings.ts';
 
 type Dfa = ReturnType<RE2JS['re2']>['dfa'];
 
@@ -18,27 +19,31 @@ interface DfaState {
   readonly nextAnchored: readonly (DfaState | null)[] | null;
 }
 
-/** A boolean formula over the substrings that every match must contain. */
-interface Prefilter {
-  eval(
-    text: { indexOfString(wanted: { readonly str: string }): number; indexOfAnyString(): number },
-    at: number,
-  ): boolean;
+/** A boolean formula over the substrings that every match must contain. A leaf has `str`. */
+interface Formula {
+  readonly type: number;
+  readonly subs: readonly Formula[];
+  readonly str: string;
+  /** Whether the formula is an OR of leaves. */
+  readonly allExact: boolean;
 }
 
 /** Constants of re2js. */
 const BEGIN_TEXT = 4;
+const LEAF = 1;
+const AND = 2;
 const END_OF_TEXT = -1;
 const AT_BEGINNING = { context: (): number => BEGIN_TEXT };
 
+const BACKSLASH = 0x5c;
+const MAX_ASCII = 0x7f;
+
 /** A step takes some 50 ns, as in `CheckRun`. */
-const STEPS_PER_TEXT = 3;
+export const STEPS_PER_TEXT = 3;
 const CHARACTERS_PER_STEP = 6;
 const STEPS_PER_TRANSITION = 30;
 const STEPS_PER_NFA_STATE = 2;
 const ALLOCATED_BYTES_PER_STEP = 64;
-/** This many searches for a plain string are not counted as steps. */
-const MAX_STRING_SEARCHES = 2;
 
 /** The limit for the DFAs of all patterns of a thread. Beyond it, all states are dropped. */
 const MAX_CACHED_BYTES = 16 << 20;
@@ -52,46 +57,62 @@ export interface Search {
   readonly steps: number;
 }
 
-export function searchByDfa(expression: RE2JS, text: string, maxSteps: number): Search {
-  let steps = STEPS_PER_TEXT + Math.floor(text.length / CHARACTERS_PER_STEP);
-  if (steps > maxSteps) return { isMatch: null, steps };
-  if (lacksRequiredString(expression, text)) return { isMatch: false, steps };
+/** The span is that of a JSON string, with its quotes. The steps may exceed `maxSteps` by one pass over the string. */
+export function searchByDfa(
+  expression: RE2JS,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  maxSteps: number,
+): Search {
   const dfa = dfaOf(expression);
   const { latin1Class, numClasses } = dfa;
   const isAnchored = ((expression.re2().cond as number) & BEGIN_TEXT) !== 0;
+  const textEnd = end - 1;
   let state = dfa.start(AT_BEGINNING, 0) as DfaState;
-  for (let at = 0; at <= text.length && !state.isMatch && state.nfaStates.length > 0;) {
-    const character = at < text.length ? text.codePointAt(at)! : END_OF_TEXT;
+  let steps = STEPS_PER_TEXT;
+  let characters = 0;
+  for (let at = start + 1; at <= textEnd && !state.isMatch && state.nfaStates.length > 0; characters++) {
+    const transitions = isAnchored ? state.nextAnchored : state.next;
+    // Most characters leave the state as it is. In this loop, no look-up has to wait for the one before.
+    for (; transitions !== null && at < textEnd; at++, characters++) {
+      const byte = bytes[at]!;
+      if (byte > MAX_ASCII || byte === BACKSLASH || transitions[latin1Class[byte]!] !== state) break;
+    }
+    const character = at < textEnd ? codePointAt(bytes, at) : END_OF_TEXT;
+    at += character === END_OF_TEXT ? 1 : widthAt(bytes, at, character);
     let characterClass = numClasses;
     if (character > 0xff) characterClass = dfa.runeClass(character);
     else if (character !== END_OF_TEXT) characterClass = latin1Class[character]!;
-    let next = (isAnchored ? state.nextAnchored : state.next)?.[characterClass] ?? null;
+    let next = transitions?.[characterClass] ?? null;
     if (next === null) {
       if (cachedBytes > MAX_CACHED_BYTES) state = dfaOf(expression).resetCache(state) as DfaState;
       const { memBudget } = dfa;
       next = dfa.step(state, characterClass, character, Number(isAnchored)) as DfaState;
-      const bytes = memBudget - dfa.memBudget;
+      const addedBytes = memBudget - dfa.memBudget;
       const nfaStates = state.nfaStates.length + next.nfaStates.length;
-      cachedBytes += bytes;
-      steps += STEPS_PER_TRANSITION + STEPS_PER_NFA_STATE * nfaStates + Math.floor(bytes / ALLOCATED_BYTES_PER_STEP);
+      cachedBytes += addedBytes;
+      steps +=
+        STEPS_PER_TRANSITION + STEPS_PER_NFA_STATE * nfaStates + Math.floor(addedBytes / ALLOCATED_BYTES_PER_STEP);
       // After `\b` or `$`, a transition may visit any number of instructions that neither state lists.
       steps += expression.programSize() >> 1;
       if (steps > maxSteps) return { isMatch: null, steps };
     }
     state = next;
-    at += character > 0xffff ? 2 : 1;
   }
-  return { isMatch: state.isMatch, steps };
+  steps += Math.floor(characters / CHARACTERS_PER_STEP);
+  return { isMatch: steps > maxSteps ? null : state.isMatch, steps };
 }
 
-/** `indexOf` is many times as fast as the DFA, and most texts of a scan do not match. */
-function lacksRequiredString(expression: RE2JS, text: string): boolean {
-  const prefilter = expression.re2().prefilter as Prefilter | null;
-  let searches = 0;
-  // A string that is not searched for counts as found.
-  const indexOfString = ({ str }: { readonly str: string }): number =>
-    ++searches > MAX_STRING_SEARCHES ? 0 : text.indexOf(str);
-  return prefilter?.eval({ indexOfString, indexOfAnyString: () => 0 }, 0) === false;
+/** Every match contains one string of each list. */
+export function requiredStrings(expression: RE2JS): string[][] {
+  const listsOf = ({ type, subs, str, allExact }: Formula): string[][] => {
+    if (type === LEAF) return [[str]];
+    if (type === AND) return subs.flatMap(listsOf);
+    return allExact ? [subs.map((leaf) => leaf.str)] : [];
+  };
+  const formula = expression.re2().prefilter as Formula | null;
+  return formula === null ? [] : listsOf(formula);
 }
 
 /** Returns the DFA of a pattern, with room for more states. */

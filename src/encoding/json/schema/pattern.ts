@@ -1,9 +1,12 @@
 import { createRequire } from 'node:module';
 import type { RE2JS } from 're2js';
 import { invalidRequest, CairnError } from '../../../base/errors.ts';
+import { MAX_SEARCHES, Prefilter, type Alternatives } from '../filter/prefilter.ts';
+import { StringSearch } from '../filter/string-search.ts';
+import { stringAt } from '../filter/values.ts';
 import { shortened } from '../pointer.ts';
 import { spend } from '../work-budget.ts';
-import { searchByDfa, type Search } from './metered-dfa.ts';
+import { requiredStrings, searchByDfa, STEPS_PER_TEXT, type Search } from './metered-dfa.ts';
 import { translatePattern } from './translate-pattern.ts';
 
 /** The limit for all patterns of a schema. It takes some 15 ms to compile 1,000 instructions. */
@@ -14,6 +17,8 @@ const STEPS_PER_PATTERN = 1000;
 const STEPS_PER_CHARACTER = 100;
 const STEPS_PER_UNICODE_CLASS = 8000;
 const STEPS_PER_INSTRUCTION = 100;
+/** The work of the prefilter, and so the least work of a search. */
+const PREFILTERED_BYTES_PER_STEP = 18;
 
 export function unicodeClassCount(source: string): number {
   return source.match(/\\p/gi)?.length ?? 0;
@@ -57,6 +62,9 @@ export class Patterns {
 /** A regular expression of a schema or filter. RE2 runs it in linear time, where `RegExp` can take exponential time. */
 export class Pattern {
   readonly instructions: number;
+  /** Strings that every match contains. */
+  readonly required: readonly Alternatives[];
+  readonly #prefilter: Prefilter;
   readonly #expression: RE2JS;
 
   /** Throws `invalid_request` for a pattern that JavaScript or RE2 does not know. */
@@ -80,17 +88,38 @@ export class Pattern {
       throw fail(`not supported by RE2, which matches in linear time (${message})`);
     }
     this.instructions = this.#expression.programSize();
+    this.required = requiredStrings(this.#expression)
+      .filter(({ length }) => length <= MAX_SEARCHES)
+      .map((strings) => strings.map((string) => new StringSearch(string, 'part')));
+    this.#prefilter = new Prefilter(this.required);
   }
 
   /**
-   * A DFA with many states is slower than RE2's other engines, so these are the fallback. Their cost is estimated in
-   * advance, and multiplied by `fallbackWeight`. If the result is null, `steps` is above `maxSteps`.
+   * Searches the JSON string at a span, which includes the quotes. A DFA with many states is slower than RE2's other
+   * engines, so these are the fallback. Their cost is estimated in advance, and multiplied by `fallbackWeight`. If the
+   * result is null, `steps` is above `maxSteps`.
    */
-  search(text: string, maxSteps: number, fallbackWeight = 1): Search {
-    const estimate = 20 + text.length * (8 + (this.instructions >> 3));
-    const steps = fallbackWeight * estimate;
-    if (steps > maxSteps) return searchByDfa(this.#expression, text, maxSteps);
-    const byDfa = searchByDfa(this.#expression, text, estimate);
-    return byDfa.isMatch === null ? { isMatch: this.#expression.matcher(text).find(), steps } : byDfa;
+  search(bytes: Uint8Array, start: number, end: number, maxSteps: number, fallbackWeight = 1): Search {
+    const least = STEPS_PER_TEXT + Math.floor((end - start) / PREFILTERED_BYTES_PER_STEP);
+    if (least > maxSteps) return { isMatch: null, steps: least };
+    if (this.#prefilter.rulesOut(bytes, start, end)) return { isMatch: false, steps: least };
+    const first = searchByDfa(
+      this.#expression,
+      bytes,
+      start,
+      end,
+      Math.min(maxSteps, this.#fallbackSteps(end - start)),
+    );
+    if (first.isMatch !== null) return { isMatch: first.isMatch, steps: Math.max(least, first.steps) };
+    const text = stringAt(bytes, start, end);
+    const steps = fallbackWeight * this.#fallbackSteps(text.length);
+    if (steps <= maxSteps) return { isMatch: this.#expression.matcher(text).find(), steps };
+    if (first.steps > maxSteps) return first;
+    const second = searchByDfa(this.#expression, bytes, start, end, maxSteps - first.steps);
+    return { isMatch: second.isMatch, steps: first.steps + second.steps };
+  }
+
+  #fallbackSteps(characters: number): number {
+    return 20 + characters * (8 + (this.instructions >> 3));
   }
 }

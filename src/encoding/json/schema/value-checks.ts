@@ -144,7 +144,8 @@ function stringChecks(schema: SchemaObject): Check[] {
 
 /** Whether a string, or the name of a member, matches. */
 export function matchesPattern(run: CheckRun, pattern: Pattern, value: number): boolean {
-  const { isMatch, steps } = pattern.search(run.text.string(value), run.stepsLeft);
+  const { text } = run;
+  const { isMatch, steps } = pattern.search(text.bytes, text.start(value), text.end(value), run.stepsLeft);
   run.spend(steps);
   return isMatch === true;
 }

@@ -37,13 +37,53 @@ test('a string that a filter demands is found at every offset, in each spelling'
   }
 });
 
+test('the text that a pattern or an element demands is found at every offset, in each spelling', () => {
+  const filters = ['b/é\\"', '(b/é|xy)\\".', '^.*b/é'].map((pattern) => `{"":{"$regex":"${pattern}"}}`);
+  for (let before = 0; before < 20; before++) {
+    for (let after = 1; after < 20; after++) {
+      for (const spelling of ['b/é\\"', 'b\\/é\\"', '\\u0062/é\\"', 'b/\\u00e9\\"', 'b/é\\u0022']) {
+        const string = `"${'b'.repeat(before)}${spelling}${'z'.repeat(after)}"`;
+        const plain = JSON.stringify(JSON.parse(string));
+        for (const filter of filters) assert.ok(matches(filter, string), `${filter} on ${string}`);
+        assert.ok(matches(`{"":{"$elemMatch":{"a":{"$in":["q",${plain}]}}}}`, `[{"a":${string}}]`), string);
+      }
+    }
+  }
+});
+
+test('a repeated name wins in each spelling, however far behind the first one it is', () => {
+  for (const again of ['"a/b"', '"a\\/b"', '"\\u0061/b"']) {
+    for (let gap = 100; gap < 140; gap++) {
+      const valueWith = (rest: string): string => `{"a/b":1,"c":1,"d":"${'x'.repeat(gap)}"${rest}}`;
+      assert.equal(matches('{"a/b":1,"c":1}', valueWith(`,"e":{${again}:2}`)), true);
+      assert.equal(matches('{"a/b":1}', valueWith(`,${again} :2`)), false);
+      assert.equal(matches('{"c":1,"a/b":2}', valueWith(`,${again}:2`)), true);
+    }
+  }
+});
+
+test('the search for a long literal takes linear time in repetitive text', () => {
+  // A quadratic search would need 30 billion comparisons.
+  const literal = `${'a'.repeat(30_000)}b${'a'.repeat(30_000)}`;
+  assert.equal(matches(`{"b":{"$regex":"${literal}"}}`, `{"a":"${'a'.repeat(1_000_000)}"}`), false);
+});
+
+test('a value that lacks a demanded string exceeds no limit, whatever values came before it', () => {
+  const matcher = new Matcher(parseFilterText(`{"text":{"$regex":"${COSTLY_PATTERN}"},"kind":"report"}`));
+  const [usual, costly] = [{ kind: 'report' }, { text: irregularText(20_000) }].map((each) =>
+    Buffer.from(JSON.stringify(each)),
+  );
+  for (let i = 0; i < 20; i++) matcher.matches(usual, 0, usual.length);
+  assert.equal(matcher.matches(costly, 0, costly.length), false);
+});
+
 test('a path reaches the deepest value', () => {
   const value = `${'{"a":'.repeat(128)}1${'}'.repeat(128)}`;
   assert.equal(matches(`{"${'/a'.repeat(128)}":1}`, value), true);
 });
 
 test('the steps of patterns count for each value, and plain text takes none', () => {
-  const anyOf = (count: number): string => JSON.stringify({ $or: Array(count).fill({ '': { $regex: '^a+b' } }) });
+  const anyOf = (count: number): string => JSON.stringify({ $or: Array(count).fill({ '': { $regex: '[ab]+\\d' } }) });
   const matcher = new Matcher(parseFilterText(anyOf(8)));
   const value = Buffer.from(`"${'c'.repeat(1_000_000)}"`);
   for (let i = 0; i < 2; i++) assert.equal(matcher.matches(value, 0, value.length), false);
