@@ -37,7 +37,7 @@ interface Collects extends Sink {
   readonly count: number;
   /** About the size of the partial result. */
   readonly bytes: number;
-  /** Returns the partial result, for `merge` of another collector of the task. This consumes the collector. */
+  /** Returns the partial result, for `merge` of another collector of the task. Only groups can go on after this. */
   partial(): Uint8Array;
   /** Merges a small chunk of a partial result from offset `at`, and returns the offset of the rest. */
   merge(partial: Uint8Array, at: number): number;

@@ -7,12 +7,14 @@ import type { SyncDisk } from '../../ports/disk.ts';
 import { CursorItem } from '../reads/record-view.ts';
 import type { Reducer, Summary } from '../reads/pool/reductions.ts';
 import { reduceMorsel, type ReduceScanOutput } from '../reads/pool/scan-job.ts';
-import { collectorOf, type Collector, type Task } from './collector.ts';
+import { collectorOf, GroupCollector, type Collector, type Task } from './collector.ts';
 import type { Rank } from './rank.ts';
 
 export interface QueryMorselInput {
   readonly scan: SharedScan;
   readonly task: Task;
+  /** Equal for the morsels of one scan. */
+  readonly scanId: number;
   /** The bound of the page when the morsel began. */
   readonly bound: Rank | null;
   /** A cancellation flag in shared memory. Any value other than 0 means that the result is no longer needed. */
@@ -22,10 +24,20 @@ export interface QueryMorselInput {
 /** What a worker does for a query or an aggregate. */
 export type QueryJobs = { queryMorsel: { input: QueryMorselInput; output: ReduceScanOutput } };
 
+/** The collector of this thread's last morsel, if that was part of an aggregate. */
+let spare: { readonly scanId: number; readonly collector: GroupCollector } | null = null;
+
 /** Reduces a morsel of a scan to one partial result. */
 export function queryMorsel(disk: SyncDisk, input: QueryMorselInput): ReduceScanOutput {
-  if (input.dropped[0] !== 0) return { summaries: [], left: null };
-  return reduceMorsel(disk, input.scan, new MorselCollector(input));
+  const { scan, task, scanId, bound, dropped } = input;
+  if (dropped[0] !== 0) return { summaries: [], left: null };
+  const collector = spare?.scanId === scanId ? spare.collector : collectorOf(task, bound);
+  // A collector that has thrown must not be used again.
+  spare = null;
+  collector.examined = 0;
+  const output = reduceMorsel(disk, scan, new MorselCollector(collector, input));
+  if (collector instanceof GroupCollector) spare = { scanId, collector };
+  return output;
 }
 
 /** A collector takes candidates in any order, so the partitions need no merge. */
@@ -39,8 +51,8 @@ class MorselCollector implements Reducer {
   readonly #last = new KeyBuffer();
   #lastKey: Uint8Array = new Uint8Array(0);
 
-  constructor({ scan, task, bound, dropped }: QueryMorselInput) {
-    this.#collector = collectorOf(task, bound);
+  constructor(collector: Collector, { scan, task, dropped }: QueryMorselInput) {
+    this.#collector = collector;
     this.#isByKey = task.plan.order.length === 0;
     this.#dropped = dropped;
     this.#clockSteps = scan.clockSteps;

@@ -24,6 +24,8 @@ export interface ScanRead extends PlanRead {
   readonly isLaterStep: boolean;
 }
 
+let scanCount = 0;
+
 /**
  * All keys of the prefix. The main thread offers the first ones. Workers reduce the rest to partial
  * results (reads/pool/), which are merged. The position is the least key that is left.
@@ -48,10 +50,12 @@ export class ScanCandidates implements Candidates {
     const { endKey } = read.range;
     this.done = endKey !== null && compareBytes(startKey, endKey) >= 0;
     const scan = { startKey, endKey, reverse: false, keysOnly: false };
+    const scanId = ++scanCount;
     const job: MorselJob = {
       kind: 'job',
       skipsValues: sink instanceof SizeCollector,
-      run: (morsel, dropped) => executor.run('queryMorsel', { scan: morsel, task, bound: sink.bound, dropped }, 'scan'),
+      run: (morsel, dropped) =>
+        executor.run('queryMorsel', { scan: morsel, task, scanId, bound: sink.bound, dropped }, 'scan'),
     };
     const options = { engine, clock, groups, indexes, revision, gate, slice, scan };
     this.#scan = new PooledScan(scanPool, { ...options, kind: 'query', isLaterPage: isLaterStep }, job);

@@ -5,6 +5,7 @@ import {
   LZ4_BACK_MARGIN_BYTES,
   lz4Compress,
   lz4Decompress,
+  lz4DecompressAll,
   lz4DecompressWithMargins,
 } from '../../../src/encoding/codec/lz4.ts';
 import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.ts';
@@ -54,5 +55,18 @@ test('the native library decompresses between margins of any size, and the input
       assert.deepEqual(bytes, before);
     }),
     { numRuns: 300 },
+  );
+});
+
+test('several inputs expand together to what they expand to alone, unless one of them is malformed', () => {
+  const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  fc.assert(
+    fc.property(fc.array(texts, { minLength: 1 }), (all) => {
+      const inputs = all.map((text) => lz4Compress(text));
+      assert.deepEqual(lz4DecompressAll(inputs)?.map(hexOf), all.map(hexOf));
+      inputs[0][0] ^= 1;
+      assert.equal(lz4DecompressAll(inputs), null);
+    }),
+    { seed: 1 },
   );
 });

@@ -20,6 +20,8 @@ export const MAX_GROUPS = 10_000;
 /** With a `limit`, the response stays small. MAX_GROUPS_BYTES still bounds the memory. */
 export const MAX_GROUPS_WITH_LIMIT = 100_000;
 export const MAX_GROUPS_BYTES = 16 << 20;
+/** An idle worker keeps its empty groups up to this size. */
+const MAX_KEPT_BYTES = 4 << 20;
 /** The size charged for a group's count and its surrounding JSON. */
 const GROUP_BYTES = 48;
 const PARTIAL = 'a partial result of an aggregate';
@@ -72,12 +74,18 @@ export class Accumulator {
     this.#grow(this.#measure(group.measures));
   }
 
-  /** Returns the groups for `merge` of another accumulator, and forgets them. */
+  /**
+   * Returns the groups for `merge` of another accumulator, and forgets their values. The empty groups stay for further
+   * values of the same aggregate, because creating a group costs more than reading a value.
+   */
   takePartial(): Uint8Array<ArrayBuffer> {
     const writer = new ByteWriter(1024);
     this.writePartial(writer);
-    this.#table = new GroupTable();
-    this.#bytes = 0;
+    if (this.#bytes > MAX_KEPT_BYTES) {
+      this.#table = new GroupTable();
+      this.#bytes = 0;
+    }
+    for (const group of this.#table.groups) this.#clear(group);
     return copyBytes(writer.view());
   }
 
@@ -91,6 +99,7 @@ export class Accumulator {
     for (let i = from; i < groups.length; i++) {
       if (writer.length >= until) return i;
       const { key, count, measures } = groups[i]!;
+      if (count === 0) continue;
       writeSized(writer, key);
       writeUnsigned(writer, count);
       for (const measure of measures) measure.write(writer);
@@ -133,6 +142,16 @@ export class Accumulator {
       grown += measure.bytes;
     }
     return grown;
+  }
+
+  #clear(group: Group): void {
+    if (group.count === 0) return;
+    group.count = 0;
+    for (const measure of group.measures) {
+      this.#bytes -= measure.bytes;
+      measure.clear();
+      this.#bytes += measure.bytes;
+    }
   }
 
   #mergeMeasures({ measures }: Group, reader: VarintReader): void {

@@ -45,6 +45,12 @@ export class Extreme implements Measure {
     if (reader.at > start) this.add(reader.bytes, start, reader.at);
   }
 
+  clear(): void {
+    this.bytes = MEASURE_BYTES;
+    this.#length = 0;
+    if (this.#best.length > SHORT_BYTES) this.#best = new Uint8Array(SHORT_BYTES);
+  }
+
   json(): string {
     if (this.#length === 0) return 'null';
     if (this.#best[0] === QUOTE) return JSON.stringify(stringAt(this.#best, 0, this.#length));

@@ -14,6 +14,8 @@ export interface Measure {
   write(writer: ByteWriter): void;
   /** Merges the state that another measure has serialized with `write`. */
   merge(reader: VarintReader): void;
+  /** Forgets all values. Only this lowers `bytes`. */
+  clear(): void;
 }
 
 /** The base size of a measure, which is enough for ordinary numbers. */

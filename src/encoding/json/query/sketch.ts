@@ -63,6 +63,12 @@ export class Sketch implements Measure {
     buckets[at + GREATEST] = Math.max(buckets[at + GREATEST]!, lead);
   }
 
+  clear(): void {
+    this.bytes = MEASURE_BYTES;
+    this.#zeros = this.#buckets.length = 0;
+    this.#positions.clear();
+  }
+
   write(writer: ByteWriter): void {
     writeUnsigned(writer, this.#zeros);
     writeUnsigned(writer, this.#positions.size);

@@ -74,6 +74,12 @@ export class Sum implements Measure {
     this.#rest = plus(this.#rest, { units: BigInt(units), places });
   }
 
+  clear(): void {
+    this.bytes = MEASURE_BYTES;
+    this.#count = this.#whole = this.#high = this.#low = 0;
+    this.#rest = FIXED_ZERO;
+  }
+
   sumJson(): string {
     return this.#count === 0 ? 'null' : fixedText(this.#total());
   }

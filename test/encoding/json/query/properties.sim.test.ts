@@ -86,11 +86,27 @@ test('groups and their size are those of the model, for every order and split of
     assert.equal(split.bytes, bytes, `seed ${seed}`);
     const partial = split.takePartial();
     assert.ok(partial.length <= bytes, `seed ${seed}`);
-    // After `takePartial` the accumulator is as good as new.
+    // After `takePartial` the groups are empty.
     split.merge(partial);
     const expected = modelGroups(request, values);
     assert.equal(groupsJson(direct), expected, `seed ${seed}`);
     assert.equal(groupsJson(split), expected, `seed ${seed}`);
+  }
+});
+
+test('an accumulator that is used again passes on only its new values', () => {
+  for (let seed = 1; seed <= 200; seed++) {
+    const random = new Prng(seed);
+    const request = grouping(random);
+    const values = Array.from({ length: 25 }, () => value(random)).filter((each) => isAccepted(request, each));
+    const [reused, whole] = [accumulated(request, []), accumulated(request, [])];
+    for (const piece of pieces(random, values)) {
+      reused.merge(accumulated(request, piece).takePartial());
+      whole.merge(reused.takePartial());
+    }
+    assert.equal(reused.takePartial().length, 0, `seed ${seed}`);
+    assert.equal(whole.bytes, accumulated(request, values).bytes, `seed ${seed}`);
+    assert.equal(groupsJson(whole), modelGroups(request, values), `seed ${seed}`);
   }
 });
 
