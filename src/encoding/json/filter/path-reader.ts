@@ -15,7 +15,16 @@ import { arrayIndex } from '../pointer.ts';
 import { PathValues } from './path-values.ts';
 import type { Path } from './path.ts';
 import { Prefilter } from './prefilter.ts';
-import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.ts';
+import {
+  nameBit,
+  quoteOrBackslash,
+  skipComma,
+  skipMembers,
+  skipSpace,
+  skipString,
+  skipValue,
+  cachedViewOf,
+} from './skip.ts';
 import { StringSearch } from './string-search.ts';
 import { bytesOfString, unescapeInto } from './strings.ts';
 import { spend } from '../work-budget.ts';
@@ -52,8 +61,8 @@ class Step {
   readonly furtherByName: PathValues[] = [];
   /** The number of the last object that had this member. Unlike a flag, it needs no reset after a read that has thrown. */
   seenIn = 0;
-  /** Has bit n if the name of a child has n bytes, modulo 32. */
-  childLengths = 0;
+  /** Has the `nameBit` of each child. */
+  childBits = 0;
 
   constructor(name: Uint8Array) {
     this.name = name;
@@ -140,7 +149,7 @@ export class PathReader {
     parent.children.push(child);
     if (parent === this.#root) this.#topNames.push(text);
     this.#topNamesFilter = null;
-    parent.childLengths |= 1 << name.length;
+    parent.childBits |= nameBit(name);
     if (name.length + 4 > this.#name.length) this.#name = new Uint8Array(name.length + 4);
     if (this.#hasNumerals) child.position = arrayIndex(text) ?? -1;
     if (child.position >= 0) {
@@ -207,7 +216,7 @@ export class PathReader {
     spend(1 + step.further.length / 8);
     const object = ++this.#objects;
     let unseen = step.children.length;
-    let at = skipMembers(bytes, words, start + 1, end, step.childLengths);
+    let at = skipMembers(bytes, words, start + 1, end, step.childBits);
     while (at < end && bytes[at] === QUOTE) {
       spend(0.5 + step.further.length / 8);
       const name = at + 1;
@@ -227,10 +236,11 @@ export class PathReader {
         if (child.seenIn === object) forget(child, start);
         else unseen--;
         child.seenIn = object;
-        at = this.#value(child, bytes, words, at, end);
+        const isLeaf = child.further.length === 0 && bytes[at] !== OPEN_BRACKET;
+        at = isLeaf ? readLeaf(child.values!, bytes, words, at, end) : this.#value(child, bytes, words, at, end);
         if (unseen === 0 && step === this.#root && !isElement && this.#maySkipRest(bytes, at, end)) return end;
       }
-      at = skipMembers(bytes, words, at, end, step.childLengths);
+      at = skipMembers(bytes, words, at, end, step.childBits);
     }
     for (let i = 0; i < step.children.length; i++) {
       const child = step.children[i]!;
@@ -251,6 +261,13 @@ export class PathReader {
     this.#topNamesFilter ??= new Prefilter([this.#topNames.map((name) => new StringSearch(name, 'whole'))]);
     return this.#topNamesFilter.rulesOutIfWorthwhile(bytes, at, end);
   }
+}
+
+/** Does what `#value` does at the end of a path. The compiler can inline this function, because it is not recursive. */
+function readLeaf(values: PathValues, bytes: Uint8Array, words: DataView, start: number, end: number): number {
+  const after = skipValue(bytes, words, start, end);
+  values.addValue(start, after);
+  return after;
 }
 
 /** If an object repeats a name, the last member wins. */

@@ -68,18 +68,23 @@ export function skipComma(bytes: Uint8Array, start: number, end: number): number
   return at;
 }
 
+/** One of 32 bits, chosen by the length and the first byte of a name. */
+export function nameBit(name: Uint8Array): number {
+  return 1 << (name.length + (name[0] ?? QUOTE));
+}
+
 /**
  * Skips the members of an object up to its closing brace, or to the next name that has an escape or
- * a length whose bit is set in `lengths`. It begins before a name or the comma in front of it.
+ * whose `nameBit` is set in `bits`. It begins before a name or the comma in front of it.
  */
-export function skipMembers(bytes: Uint8Array, words: DataView, start: number, end: number, lengths: number): number {
+export function skipMembers(bytes: Uint8Array, words: DataView, start: number, end: number, bits: number): number {
   for (let at = start; ;) {
     // This loop also passes a number or a literal that is the value of the last member.
     while (at < end && bytes[at] !== QUOTE && bytes[at] !== CLOSE_BRACE) at++;
     if (at >= end || bytes[at] !== QUOTE) return at;
     const stop = quoteOrBackslash(bytes, words, at + 1, end);
     spend(0.25);
-    if (bytes[stop] !== QUOTE || (lengths & (1 << (stop - at - 1))) !== 0) return at;
+    if (bytes[stop] !== QUOTE || (bits & (1 << (stop - at - 1 + bytes[at + 1]!))) !== 0) return at;
     at = stop + 2;
     while (at < end && (bytes[at]! <= SPACE || bytes[at] === COLON)) at++;
     if (bytes[at] === QUOTE) at = skipString(bytes, words, at, end);

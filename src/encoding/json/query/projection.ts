@@ -9,7 +9,7 @@ import { copyBytes, equalRanges } from '../../../base/bytes.ts';
 import { ByteWriter } from '../../codec/items/byte-writer.ts';
 import type { ItemView, StoredVersion } from '../../codec/versions.ts';
 import { positionOfStep, type Path, type PathStep } from '../filter/path.ts';
-import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.ts';
+import { nameBit, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.ts';
 import { bytesOfString, unescapeInto } from '../filter/strings.ts';
 
 const FIRST_OUTPUT_BYTES = 256;
@@ -26,8 +26,8 @@ class Field {
   readonly children: Field[] = [];
   /** A step of digits is both here and in `children`. */
   readonly elements = new Map<number, Field[]>();
-  /** Has bit n if the name of a child has n bytes, modulo 32. */
-  childLengths = 0;
+  /** Has the `nameBit` of each child. */
+  childBits = 0;
   /** True if the name of a child is no position. */
   hasPlainChild = false;
   /** True if a path ends here. Longer paths through this member then have no effect. */
@@ -43,8 +43,8 @@ class Field {
   /** What applies to each element of an array. A name passes into nested arrays, but a position does not. */
   get inEachElement(): Field {
     if (this.elements.size === 0) return this;
-    const { children, childLengths, hasPlainChild } = this;
-    return (this.#withoutElements ??= Object.assign(new Field(NO_NAME), { children, childLengths, hasPlainChild }));
+    const { children, childBits, hasPlainChild } = this;
+    return (this.#withoutElements ??= Object.assign(new Field(NO_NAME), { children, childBits, hasPlainChild }));
   }
 
   child(name: Uint8Array, length: number): Field | null {
@@ -66,7 +66,7 @@ class Field {
     else this.elements.set(position, [...others, field]);
     if (name !== null) {
       this.children.push(field);
-      this.childLengths |= 1 << name.length;
+      this.childBits |= nameBit(name);
     }
     return field;
   }
@@ -181,13 +181,13 @@ export class Projection {
   #childrenIn(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): readonly Field[] {
     if (bytes[start] !== OPEN_BRACE) return NO_FIELDS;
     const words = cachedViewOf(bytes);
-    const lengths = childLengthsOf(fields);
+    const bits = childBitsOf(fields);
     let found = NO_FIELDS;
-    let at = skipMembers(bytes, words, start + 1, end, lengths);
+    let at = skipMembers(bytes, words, start + 1, end, bits);
     while (at < end && bytes[at] === QUOTE) {
       const nameEnd = skipString(bytes, words, at, end);
       found = union(found, this.#childrenNamed(fields, bytes, at + 1, nameEnd - 1));
-      at = skipMembers(bytes, words, skipValue(bytes, words, skipColon(bytes, nameEnd, end), end), end, lengths);
+      at = skipMembers(bytes, words, skipValue(bytes, words, skipColon(bytes, nameEnd, end), end), end, bits);
     }
     return found;
   }
@@ -195,11 +195,11 @@ export class Projection {
   #writeObject(fields: readonly Field[], bytes: Uint8Array, start: number, end: number): number {
     const output = this.#output;
     const words = cachedViewOf(bytes);
-    const lengths = childLengthsOf(fields);
+    const bits = childBitsOf(fields);
     const object = ++this.#objects;
     output.ascii('{');
     const emptyLength = output.length;
-    let at = skipMembers(bytes, words, start + 1, end, lengths);
+    let at = skipMembers(bytes, words, start + 1, end, bits);
     while (at < end && bytes[at] === QUOTE) {
       const nameEnd = skipString(bytes, words, at, end);
       const valueStart = skipColon(bytes, nameEnd, end);
@@ -215,7 +215,7 @@ export class Projection {
       } else {
         at = skipValue(bytes, words, valueStart, end);
       }
-      at = skipMembers(bytes, words, at, end, lengths);
+      at = skipMembers(bytes, words, at, end, bits);
     }
     output.ascii('}');
     return at + 1;
@@ -250,8 +250,8 @@ function elementStarts(bytes: Uint8Array, start: number, end: number): number[] 
   return starts;
 }
 
-function childLengthsOf(fields: readonly Field[]): number {
-  return fields.reduce((lengths, field) => lengths | field.childLengths, 0);
+function childBitsOf(fields: readonly Field[]): number {
+  return fields.reduce((bits, field) => bits | field.childBits, 0);
 }
 
 function skipColon(bytes: Uint8Array, nameEnd: number, end: number): number {

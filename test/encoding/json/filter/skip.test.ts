@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { skipMembers, skipValue } from '../../../../src/encoding/json/filter/skip.ts';
+import { nameBit, skipMembers, skipValue } from '../../../../src/encoding/json/filter/skip.ts';
 import { JsonText } from '../../../../src/encoding/json/json-text.ts';
 
 /** Other values follow in a block, and a search must not mistake their bytes for those of this value. */
@@ -18,7 +18,7 @@ function assertSkipped(value: string): void {
   assert.equal(skipValue(alone.bytes, alone.words, 0, alone.end), alone.end, value);
   const before = `{"a": ${value} ,"b":"${'x'.repeat(1000)}",`;
   const { bytes, words, end } = blockOf(`${before}"wanted":1}`);
-  assert.equal(skipMembers(bytes, words, 1, end, 1 << 'wanted'.length), Buffer.byteLength(before), value);
+  assert.equal(skipMembers(bytes, words, 1, end, nameBit(Buffer.from('wanted'))), Buffer.byteLength(before), value);
 }
 
 test('a value ends at its own last byte, whatever its strings and containers hold', async () => {
@@ -36,7 +36,7 @@ test('white space may surround the colon of a skipped member', () => {
   for (const colon of [':', ' :', ': ', '\n :\t ']) {
     const before = `{"a"${colon}1,"b"${colon}"}","c"${colon}{"wanted"${colon}[]},`;
     const { bytes, words, end } = blockOf(`${before}"wanted"${colon}1}`);
-    assert.equal(skipMembers(bytes, words, 1, end, 1 << 'wanted'.length), before.length);
+    assert.equal(skipMembers(bytes, words, 1, end, nameBit(Buffer.from('wanted'))), before.length);
     assert.equal(skipMembers(bytes, words, 1, end, 0), end - 1);
   }
 });
