@@ -170,8 +170,8 @@ export async function startNode(
     let clients: ClientListeners | null = null;
     let shutdown: Shutdown | null = null;
     const countTables = (): number => node?.current.engine.damage.liveTables().length ?? 0;
-    // Scans and pages each have `scanWorkers` threads. One more thread flushes, and one reads blocks.
-    const threads = config.workers + 2 * Math.max(1, config.scanWorkers) + 2;
+    // Queries, scans and pages each have `scanWorkers` threads. One more thread flushes, and one reads blocks.
+    const threads = config.workers + 3 * Math.max(1, config.scanWorkers) + 2;
     const descriptors = new DescriptorReserve(logger, countTables, threads);
     open.push(() => descriptors.close());
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);

@@ -67,6 +67,7 @@ export class SimExecutor<Jobs extends JobMap> implements Executor<Jobs> {
       urgent: { waiting: [], threads: 1, busy: 0 },
       background: { waiting: [], threads: backgroundThreads, busy: 0 },
       bulk: { waiting: [], threads: backgroundThreads, busy: 0 },
+      query: { waiting: [], threads: backgroundThreads, busy: 0 },
       scan: { waiting: [], threads: backgroundThreads, busy: 0 },
     };
   }

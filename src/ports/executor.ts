@@ -12,7 +12,9 @@ export type JobPriority =
   | 'urgent'
   /** Uses the processor time that is left over. */
   | 'background'
-  /** For short jobs of a client's scan or of an index build. They and background jobs never wait for each other. */
+  /** For short jobs of a query or a count. A client waits for them, so they get a fair share of the processor. */
+  | 'query'
+  /** For short jobs of an export or of an index build. They and background jobs never wait for each other. */
   | 'scan'
   /** Like `background`, for work that can use all cores. With one thread for scans, it is `background`. */
   | 'bulk';

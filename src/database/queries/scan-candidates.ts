@@ -55,7 +55,7 @@ export class ScanCandidates implements Candidates {
       kind: 'job',
       skipsValues: sink instanceof SizeCollector,
       run: (morsel, dropped) =>
-        executor.run('queryMorsel', { scan: morsel, task, scanId, bound: sink.bound, dropped }, 'scan'),
+        executor.run('queryMorsel', { scan: morsel, task, scanId, bound: sink.bound, dropped }, 'query'),
     };
     const options = { engine, clock, groups, indexes, revision, gate, slice, scan };
     this.#scan = new PooledScan(scanPool, { ...options, kind: 'query', isLaterPage: isLaterStep }, job);

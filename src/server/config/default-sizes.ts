@@ -46,7 +46,7 @@ export interface DefaultSizes {
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
   readonly workers: number;
-  /** The threads for scans. They yield to the main thread, so they may use its core too. May be 0. */
+  /** The threads for scans and for queries. Their jobs are short, so they may use the main thread's core too. May be 0. */
   readonly scanWorkers: number;
   /** The factor by which buffers shrink on a small machine, at most 1. */
   readonly memoryShare: number;

@@ -227,8 +227,8 @@ export const OPTIONS = {
     placeholder: '<count>',
     defaultText: '0',
     help:
-      'number of threads for compactions and backups; the same number of additional threads runs scans (counts, ' +
-      'exports, queries). 0 picks 1 to 4, depending on the available cores',
+      'number of threads for compactions and backups; as many additional threads run queries and counts, and as ' +
+      'many run exports. 0 picks 1 to 4, depending on the available cores',
     parse: integerIn(0, 64),
   },
   shutdownNoticeMs: {

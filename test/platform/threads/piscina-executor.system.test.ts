@@ -103,7 +103,7 @@ test('no thread starts before the first job, and close lets that job finish whil
   assert.deepEqual([answer, started], ['first', 1]);
 });
 
-for (const priority of ['urgent', 'background', 'scan', 'bulk'] as const) {
+for (const priority of ['urgent', 'background', 'query', 'scan', 'bulk'] as const) {
   test(
     `${priority} jobs are rejected while no thread can start, and run afterwards`,
     { timeout: 60_000 },

@@ -23,6 +23,21 @@ function nicenessOfThreads(): number[] {
   });
 }
 
+test(
+  'queries run at the priority of the process, and exports below it',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const executor = new PiscinaExecutor<EngineJobs>({ ...readPoolCode(), backgroundThreads: 1 });
+    t.after(() => executor.close());
+    const nicerThreads = (): number => nicenessOfThreads().filter((niceness) => niceness > getPriority()).length;
+    const job = { buffer: new SharedArrayBuffer(ARENA_BYTES), recycled: true };
+    await executor.run('prepareArena', job, 'query');
+    assert.equal(nicerThreads(), 0);
+    await executor.run('prepareArena', job, 'scan');
+    assert.equal(nicerThreads(), getPriority() < 19 ? 1 : 0);
+  },
+);
+
 test('the worker of a process that was started with a high niceness does not lower it', async (t) => {
   if (process.platform !== 'linux') {
     t.diagnostic("niceness is a thread's own on Linux only");

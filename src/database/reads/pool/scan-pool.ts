@@ -100,7 +100,8 @@ export class ScanPool {
     const run = async (): Promise<ReduceScanOutput | Error> => {
       try {
         if (reduction.kind === 'job') return await reduction.run(scan, dropped);
-        return await executor.run('reduceScan', { scan, reduction, output }, 'scan');
+        const priority = reduction.kind === 'count' ? 'query' : 'scan';
+        return await executor.run('reduceScan', { scan, reduction, output }, priority);
       } catch (error) {
         return error as Error;
       } finally {
