@@ -58,13 +58,13 @@ test('the native library decompresses between margins of any size, and the input
   );
 });
 
-test('several inputs expand together to what they expand to alone, unless one of them is malformed', () => {
+test('several inputs expand together to what they expand to alone, unless one of them is malformed', async () => {
   const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(texts, { minLength: 1 }), (all) => {
       const inputs = all.map((text) => lz4Compress(text));
       assert.deepEqual(lz4DecompressAll(inputs)?.map(hexOf), all.map(hexOf));
-      inputs[0][0] ^= 1;
+      inputs[0]![0]! ^= 1;
       assert.equal(lz4DecompressAll(inputs), null);
     }),
     { seed: 1 },

@@ -1,7 +1,7 @@
 import { readUint32 } from '../../../base/bytes.ts';
 import { CorruptionError } from '../../../base/errors.ts';
 import { lz4DecompressAll } from '../../../encoding/codec/lz4.ts';
-import { compressionOf, payloadOf } from '../../lsm/table/block-codec.ts';
+import { compressionOf, verifiedPayload } from '../../lsm/table/block-codec.ts';
 import { COMPRESSION_LZ4 } from '../../lsm/table/format.ts';
 import type { TableMeta } from '../../lsm/table/table-meta.ts';
 
@@ -46,7 +46,7 @@ export class BlocksAhead {
       for (let index = first, runBytes = 0; runBytes < RUN_BYTES; index++) {
         const stored = this.#stored.get(index);
         if (!stored || stored.length > MAX_JOINED_BLOCK_BYTES || compressionOf(stored) !== COMPRESSION_LZ4) break;
-        const payload = payloadOf(this.#meta, offsets[index]!, stored);
+        const payload = verifiedPayload(this.#meta, offsets[index]!, stored);
         const decodedBytes = readUint32(payload, 0);
         if (decodedBytes > MAX_JOINED_BLOCK_BYTES) break;
         runBytes += decodedBytes;

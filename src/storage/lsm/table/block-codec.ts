@@ -140,7 +140,7 @@ export function decodeBlockUpTo(
   expandsValues = true,
 ): Uint8Array | null {
   const where = (): string => blockName(table.fileNumber, offset);
-  const payload = payloadOf(table, offset, bytes);
+  const payload = verifiedPayload(table, offset, bytes);
   const stored = compressionOf(bytes);
   const compression = stored === COMPRESSION_VALUES && !expandsValues ? COMPRESSION_NONE : stored;
   if (maxBytes < Infinity && decodedBytes(payload, compression, where) > maxBytes) return null;
@@ -156,13 +156,13 @@ export function decodeBlockUpTo(
   }
 }
 
-/** The compression that a stored block declares. Only `payloadOf` verifies it. */
+/** The compression that a stored block declares. Only `verifiedPayload` verifies it. */
 export function compressionOf(bytes: Uint8Array): number {
   return bytes[bytes.length - BLOCK_TRAILER_BYTES]! & ~BLOCK_ENCRYPTED;
 }
 
 /** Verifies and decrypts a stored block. The result may still be compressed. */
-export function payloadOf({ fileNumber, cipher }: TableIdentity, offset: number, bytes: Uint8Array): Uint8Array {
+export function verifiedPayload({ fileNumber, cipher }: TableIdentity, offset: number, bytes: Uint8Array): Uint8Array {
   const where = (): string => blockName(fileNumber, offset);
   const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;
   if (trailerAt <= 0) {

@@ -70,9 +70,8 @@ test('the search for a long literal takes linear time in repetitive text', () =>
 
 test('a value that lacks a demanded string exceeds no limit, whatever values came before it', () => {
   const matcher = new Matcher(parseFilterText(`{"text":{"$regex":"${COSTLY_PATTERN}"},"kind":"report"}`));
-  const [usual, costly] = [{ kind: 'report' }, { text: irregularText(20_000) }].map((each) =>
-    Buffer.from(JSON.stringify(each)),
-  );
+  const usual = Buffer.from('{"kind":"report"}');
+  const costly = Buffer.from(`{"text":"${irregularText(20_000)}"}`);
   for (let i = 0; i < 20; i++) matcher.matches(usual, 0, usual.length);
   assert.equal(matcher.matches(costly, 0, costly.length), false);
 });
