@@ -179,11 +179,12 @@ export class GroupCollector implements Collects {
   readonly bound = null;
   readonly room = Infinity;
   readonly groups: GroupSink;
+  readonly #reader = new PathReader();
   readonly #groups: Accumulator;
   readonly #matcher: Matcher;
 
   constructor(request: AggregateRequest) {
-    const reader = new PathReader();
+    const reader = this.#reader;
     this.#groups = new Accumulator(request, reader);
     this.groups = {
       valuesOf: (path) => reader.add(path),
@@ -209,9 +210,11 @@ export class GroupCollector implements Collects {
     return true;
   }
 
-  /** The groups need the pass over the value that matching makes. */
-  offerMatch(item: ItemView): boolean {
-    return this.offer(item);
+  offerMatch({ bytes, start, length }: ItemView): boolean {
+    this.examined++;
+    this.#reader.read(bytes, start, start + length);
+    this.#groups.add();
+    return true;
   }
 
   partial(): Uint8Array {

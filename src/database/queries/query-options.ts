@@ -10,6 +10,8 @@ export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevi
   readonly readTimestamp?: Revision;
   /** Returns the items in key order with any plan. The request must have neither `sort` nor a cursor. */
   readonly keyOrder?: { readonly afterKey: Uint8Array | null };
+  /** Called if the query compares times by their instants, and so follows the rules of cluster version 22. */
+  readonly onOrdersTimes?: () => void;
   /** Gets the read of the query, whose plan and counts the caller can look at, even if the query fails. */
   readonly progress?: { read: { readonly json: PlanJson } | null } | undefined;
   /** The query ends when the caller is gone. */

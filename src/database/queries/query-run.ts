@@ -93,6 +93,7 @@ export class QueryRun implements RunningQuery {
       readAt(this.#options, at, this.#partitions, async (timestamp) => {
         if (admitted !== null) await admitted;
         if (this.#ordersTimesAt(timestamp.revision)) this.#request = { ...this.#request, ordersTimes: true };
+        if (this.#request.ordersTimes) this.#client.onOrdersTimes?.();
         const pointQuery = (this.#pointQuery = this.#pointQueryAt(timestamp));
         const page = pointQuery === null ? null : await pointQuery.read();
         const answer = page === null ? await this.#answerAt(timestamp) : this.#pointAnswer(page, timestamp.revision);

@@ -168,7 +168,12 @@ export class FilteredWriteStep {
     const allowedKeys = allowance && !isDry ? allowance.limit.keysPerSecond : Infinity;
     const patchCopies = change.kind === 'patch' ? Math.floor(MAX_QUERY_PAGE_BYTES / change.patch.length) : Infinity;
     const limit = Math.min(query.limit, allowedKeys, patchCopies);
-    const json = await service.query({ ...query, limit }, { caller, keyOrder: { afterKey } });
+    // Until the indexes are converted, a query compares times as text. A node of an earlier release takes a position for a
+    // name. So such a filter is checked again (rule filtered-writes-match).
+    const { filter } = query;
+    let isDoubtful = timeBoundsOf(filter).length > 0 || conditionsOf(filter).some(({ path }) => hasPosition(path));
+    const onOrdersTimes = (): void => void (isDoubtful = false);
+    const json = await service.query({ ...query, limit }, { caller, keyOrder: { afterKey }, onOrdersTimes });
     let endMs: number | undefined;
     const isOverBudget = (): boolean => {
       if (this.#dryPatch === null) return false;
@@ -176,10 +181,6 @@ export class FilteredWriteStep {
       endMs ??= clock.monotonicMs() + DRY_PATCH_MS;
       return clock.monotonicMs() >= endMs;
     };
-    // Until the indexes are converted, a query compares times as text. A node of an earlier release takes a position for a
-    // name. So such a filter is checked again (rule filtered-writes-match).
-    const { filter } = query;
-    const isDoubtful = timeBoundsOf(filter).length > 0 || conditionsOf(filter).some(({ path }) => hasPosition(path));
     const matcher = isDoubtful ? new Matcher(filter) : null;
     const check = (text: JsonText, value: number): Pick<Match, 'patchFailure' | 'isSpared'> =>
       matcher?.matches(text.bytes, text.start(value), text.end(value)) === false

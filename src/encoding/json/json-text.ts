@@ -1,6 +1,6 @@
 import { decodeText } from '../../base/decode-text.ts';
 import { CairnError } from '../../base/errors.ts';
-import { skipContainer } from './filter/skip.ts';
+import { quoteOrBackslash, skipContainer, skipString } from './filter/skip.ts';
 import { spend } from './work-budget.ts';
 
 const SPACE = 0x20;
@@ -59,7 +59,7 @@ export class JsonText {
     let outline = roomFor(Math.min(mostNumbers, Math.max(usualNumbers, MAX_SHARED_NUMBERS)));
     let base = outline === slab ? slabUsed : 0;
     const open: number[] = [];
-    let words: DataView | undefined;
+    const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     let count = 0;
     let at = 0;
     while (at < bytes.length) {
@@ -88,22 +88,15 @@ export class JsonText {
           open.push(count);
           at++;
         } else {
-          words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
           outline[entry + END] = at = skipContainer(bytes, words, at, bytes.length);
           if (at > bytes.length) throw notJson();
           outline[entry + LINK] = count + 1;
         }
       } else {
         if (byte === QUOTE) {
-          at++;
-          while (at < bytes.length && bytes[at] !== QUOTE) {
-            if (bytes[at] === BACKSLASH) {
-              outline[entry + LINK] = 1;
-              at++;
-            }
-            at++;
-          }
-          at++;
+          at = quoteOrBackslash(bytes, words, at + 1, bytes.length);
+          if (bytes[at] === BACKSLASH) outline[entry + LINK] = 1;
+          at = bytes[at] === BACKSLASH ? skipString(bytes, words, at - 1, bytes.length) : at + 1;
         } else {
           while (at < bytes.length && !endsWord(bytes[at]!)) at++;
         }

@@ -15,7 +15,7 @@ import { timeOrderOf } from './foreign-time.ts';
 import { NumberParts } from '../../codec/number-parts.ts';
 import { PathReader } from './path-reader.ts';
 import type { PathValues } from './path-values.ts';
-import { parsePath } from './path.ts';
+import { hasPosition, parsePath } from './path.ts';
 import { MAX_SEARCHES, Prefilter, type Alternatives } from './prefilter.ts';
 import { compileRegex, type Regex } from './regex.ts';
 import { StringSearch } from './string-search.ts';
@@ -34,6 +34,10 @@ export const MAX_COMPARISONS = 5_000_000;
 const BYTES_PER_COMPARISON = 32;
 /** An equality with a container has to parse the bytes. */
 const CONTAINER_BYTES_PER_COMPARISON = 4;
+
+/** These limits keep the tests of `#memberTests` so cheap that they need not count as comparisons. */
+const MAX_PRETESTED_MEMBERS = 2;
+const MAX_PRETESTED_VALUES = 1000;
 
 const FOUND = new NumberParts();
 const WHOLE_VALUE = parsePath('', '');
@@ -68,7 +72,7 @@ export class Matcher {
   constructor(filter: FilterNode, reader = new PathReader(), ordersTimes = true) {
     this.#ordersTimes = ordersTimes;
     this.#reader = reader;
-    this.#test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path)));
+    this.#test = this.#compile(filter, (condition) => this.#condition(condition, reader.add(condition.path), reader));
     this.#prefilter = new Prefilter(this.#requiredStrings(filter));
   }
 
@@ -147,7 +151,7 @@ export class Matcher {
     }
   }
 
-  #condition(condition: Condition, values: PathValues): Test {
+  #condition(condition: Condition, values: PathValues, reader: PathReader | null = null): Test {
     switch (condition.op) {
       case '$exists':
         return () => values.count > 0 || values.endsInArray;
@@ -155,8 +159,10 @@ export class Matcher {
         return () => hasArrayOfSize(values, condition.size);
       case '$elemMatch': {
         const fits = condition.of === 'values' ? this.#element(condition.filter) : this.#object(condition.filter);
+        const mayMatch = reader === null ? [] : this.#memberTests(condition, reader);
         return () => {
           this.#charge(values, 1);
+          for (let i = 0; i < mayMatch.length; i++) if (!mayMatch[i]!()) return false;
           return hasElement(values, fits);
         };
       }
@@ -167,11 +173,26 @@ export class Matcher {
         const comparisonsEach = comparisonsOf(condition);
         return () => {
           this.#charge(values, comparisonsEach);
-          for (let i = 0; i < values.count; i++) if (fits(values.bytes, values.start(i), values.end(i))) return true;
-          return (fitsMissing && values.isMissing) || (fitsArrays && hasArray(values, fits));
+          return hasValue(values, fits) || (fitsMissing && values.isMissing) || (fitsArrays && hasArray(values, fits));
         };
       }
     }
+  }
+
+  /**
+   * `{"items":{"$elemMatch":{"a":1,"b":2}}}` matches only if `{"items.a":1,"items.b":2}` does. The pass over the whole
+   * value finds these members, so most values need no second pass over each element.
+   */
+  #memberTests({ path, of, filter }: Extract<Condition, { op: '$elemMatch' }>, reader: PathReader): Test[] {
+    const comparisons = conjuncts(filter)
+      .filter((part) => 'operand' in part)
+      .filter((part) => part.operand !== null && !isContainer(part.operand))
+      .filter((part) => of === 'objects' && part.path.steps.length > 0 && !hasPosition(part.path));
+    return comparisons.slice(0, MAX_PRETESTED_MEMBERS).map((part) => {
+      const values = reader.add({ steps: [...path.steps, ...part.path.steps] });
+      const fits = this.#valueTest(part);
+      return () => values.count > MAX_PRETESTED_VALUES || hasValue(values, fits);
+    });
   }
 
   /** For `{"$elemMatch":{"$gt":1}}`. An element that is an array does not count as its elements. */
@@ -249,6 +270,11 @@ function comparisonsOf(condition: ValueCondition): number {
 function hasArrayOfSize(values: PathValues, size: number): boolean {
   spend(values.arrayCount / 16);
   for (let array = 0; array < values.arrayCount; array++) if (values.arraySize(array) === size) return true;
+  return false;
+}
+
+function hasValue(values: PathValues, fits: SpanTest): boolean {
+  for (let i = 0; i < values.count; i++) if (fits(values.bytes, values.start(i), values.end(i))) return true;
   return false;
 }
 

@@ -1,6 +1,7 @@
 // Steps over the parts of valid JSON. Each function takes the offset at which a part begins, and
-// returns the one after it. Most bytes are in strings, and these are read four at a time. Long strings and long
+// returns the one after it. Most bytes are in strings, and these are read eight at a time. Long strings and long
 // arrays of numbers are left to the native search of `Buffer`, which is ten times as fast but costs a call.
+// `| 0` lets the compiler keep an offset in a register as a plain integer, without checks for overflow.
 
 import { spend } from '../work-budget.ts';
 
@@ -42,28 +43,28 @@ export function cachedViewOf(bytes: Uint8Array): DataView {
 
 /** The offset of the next quote or backslash, or `end`. */
 export function quoteOrBackslash(bytes: Uint8Array, words: DataView, start: number, end: number): number {
-  let at = start;
-  for (; at + 4 <= end; at += 4) {
+  let at = start | 0;
+  for (const last = (end - 4) | 0; at <= last; at = (at + 4) | 0) {
     const word = words.getInt32(at, true);
     const x = word ^ QUOTES;
     const y = word ^ BACKSLASHES;
     // The lowest bit that is set belongs to the first byte that is 0 in `x` or `y`.
     const found = (((x - ONES) & ~x) | ((y - ONES) & ~y)) & HIGH_BITS;
-    if (found !== 0) return at + ((31 - Math.clz32(found & (~found + 1))) >> 3);
+    if (found !== 0) return at + firstByteOf(found);
   }
   while (at < end && bytes[at] !== QUOTE && bytes[at] !== BACKSLASH) at++;
   return at;
 }
 
 export function skipSpace(bytes: Uint8Array, start: number, end: number): number {
-  let at = start;
+  let at = start | 0;
   while (at < end && bytes[at]! <= SPACE) at++;
   return at;
 }
 
 /** Skips a comma, if there is one, and the white space around it. */
 export function skipComma(bytes: Uint8Array, start: number, end: number): number {
-  let at = start;
+  let at = start | 0;
   while (at < end && (bytes[at] === COMMA || bytes[at]! <= SPACE)) at++;
   return at;
 }
@@ -78,7 +79,7 @@ export function nameBit(name: Uint8Array): number {
  * whose `nameBit` is set in `bits`. It begins before a name or the comma in front of it.
  */
 export function skipMembers(bytes: Uint8Array, words: DataView, start: number, end: number, bits: number): number {
-  for (let at = start; ;) {
+  for (let at = start | 0; ;) {
     // This loop also passes a number or a literal that is the value of the last member.
     while (at < end && bytes[at] !== QUOTE && bytes[at] !== CLOSE_BRACE) at++;
     if (at >= end || bytes[at] !== QUOTE) return at;
@@ -105,22 +106,38 @@ export function skipValue(bytes: Uint8Array, words: DataView, start: number, end
 }
 
 export function skipString(bytes: Uint8Array, words: DataView, start: number, end: number): number {
-  for (let at = start + 1; ; at += 2) {
-    const stop = Math.min(end, at + LONG_STRING_BYTES);
-    at = quoteOrBackslash(bytes, words, at, stop);
-    if (at === stop) at = nextQuote(bytes, at, end);
-    if (at >= end || bytes[at] === QUOTE) return at + 1;
+  for (let at = (start + 1) | 0; ;) {
+    const quote = nextQuote(bytes, words, at, end);
+    let unescaped = quote;
+    while (unescaped > at && bytes[unescaped - 1] === BACKSLASH) unescaped--;
+    // An odd number of backslashes escapes the quote.
+    if (((quote - unescaped) & 1) === 0 || quote >= end) return (quote + 1) | 0;
+    at = (quote + 1) | 0;
     spend(0.5);
   }
 }
 
-/** The offset of the next quote, or of the backslashes in front of it, which may escape it. */
-function nextQuote(bytes: Uint8Array, start: number, end: number): number {
-  const found = spanOf(bytes, start, end).indexOf(QUOTE);
-  if (found === -1) return end;
-  let at = start + found;
-  while (at > start && bytes[at - 1] === BACKSLASH) at--;
+/** The offset of the next quote, escaped or not, or `end`. */
+function nextQuote(bytes: Uint8Array, words: DataView, start: number, end: number): number {
+  let at = start | 0;
+  for (const last = (Math.min(end, at + LONG_STRING_BYTES) - 8) | 0; at <= last; at = (at + 8) | 0) {
+    const x = words.getInt32(at, true) ^ QUOTES;
+    const y = words.getInt32((at + 4) | 0, true) ^ QUOTES;
+    const low = (x - ONES) & ~x & HIGH_BITS;
+    const high = (y - ONES) & ~y & HIGH_BITS;
+    if ((low | high) !== 0) return (low !== 0 ? at + firstByteOf(low) : at + 4 + firstByteOf(high)) | 0;
+  }
+  if (end - at >= 8) {
+    const found = spanOf(bytes, at, end).indexOf(QUOTE);
+    return found === -1 ? end : at + found;
+  }
+  while (at < end && bytes[at] !== QUOTE) at++;
   return at;
+}
+
+/** The position in its word of the first byte whose high bit is set. */
+function firstByteOf(highBits: number): number {
+  return (31 - Math.clz32(highBits & (~highBits + 1))) >> 3;
 }
 
 /** The native search takes no end, so it needs a view of its own. */
@@ -137,7 +154,7 @@ export function skipContainer(bytes: Uint8Array, words: DataView, start: number,
   const mask = bytes[start] === OPEN_BRACKET ? ~0 : BRACES_TO_BRACKETS;
   let depth = 0;
   let quotes = 0;
-  for (let at = start, stops = 1; at < end; stops++) {
+  for (let at = start | 0, stops = 1; at < end; stops++) {
     const byte = bytes[at++]!;
     if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) {
       // A string with one escape or bracket often has many. An escaped character is passed like an opening quote.
@@ -151,7 +168,7 @@ export function skipContainer(bytes: Uint8Array, words: DataView, start: number,
       }
       if (byte === OPEN_BRACKET && mayBeginNumber(bytes[at]!)) at = skipNumbers(bytes, words, at, end);
     }
-    for (; at + 4 <= end; at += 4) {
+    for (const last = (end - 4) | 0; at <= last; at = (at + 4) | 0) {
       const word = words.getInt32(at, true);
       const found = bracketBits(word & mask);
       if (found === 0) {
@@ -175,7 +192,7 @@ function mayBeginNumber(byte: number): boolean {
 
 /** Skips the first elements of an array, but no string and no nested array. It may stop early, also within a number. */
 function skipNumbers(bytes: Uint8Array, words: DataView, start: number, end: number): number {
-  let at = start;
+  let at = start | 0;
   for (; at < start + LONG_ARRAY_BYTES; at += 4) {
     if (at + 4 > end) return at;
     const word = words.getInt32(at, true);
