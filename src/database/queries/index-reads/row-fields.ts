@@ -3,7 +3,6 @@
 // back into JSON text, which takes the place of what a pass over the value would find.
 
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
-import { conjuncts } from '../../../encoding/json/filter/filter.ts';
 import { isKeyOfTime, orderKeyEnd, writeJsonOfKey } from '../../../encoding/json/filter/order-key.ts';
 import type { PathValues } from '../../../encoding/json/filter/path-values.ts';
 import type { Path } from '../../../encoding/json/filter/path.ts';
@@ -12,7 +11,7 @@ import type { AggregateRequest } from '../../../encoding/json/query/request.ts';
 import { INDEX_HEADER_BYTES, IRREGULAR_ROW, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.ts';
 import type { Index } from '../../commands/index-rows.ts';
 import type { GroupSink } from '../plan.ts';
-import { isDecidedBy } from '../planner/restrictions.ts';
+import { rowsDecide } from './row-proof.ts';
 
 /** The part of an `AccessPath` that is needed here. */
 interface AdmittedRows {
@@ -40,11 +39,8 @@ export class RowFields {
 
   /** Null if the aggregate needs every value. Earlier releases have written the rows of a text index. */
   static of(path: AdmittedRows, { filter, groupBy, compute, sizes }: AggregateRequest): RowFields | null {
-    const { index } = path;
-    const { ordersTimes, paths, arrayField } = index;
-    // A row shows only one element, so the filter may ask a `[]` field for nothing but that element.
-    if (!ordersTimes || sizes !== undefined || (arrayField >= 0 && !(path.admitsOneRow && path.isTight))) return null;
-    if (!conjuncts(filter).every((condition) => isDecidedBy(index, condition))) return null;
+    const { ordersTimes, paths, arrayField } = path.index;
+    if (!ordersTimes || sizes !== undefined || !rowsDecide(path, filter)) return null;
     const inputs: (Input | undefined)[] = [];
     for (const each of [...groupBy, ...compute]) {
       const field = paths.findIndex(({ canonical }) => canonical === each.path.canonical);

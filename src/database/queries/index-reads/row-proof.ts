@@ -16,13 +16,19 @@ import { RankView } from '../rank.ts';
 const rank = new RankView();
 const fieldStarts: number[] = [];
 
-/** Whether each value with a regular row that the access path admits matches, and ranks by that row. */
-export function rowsProve(
-  { index, orderFields }: Pick<AccessPath, 'index' | 'orderFields'>,
+/** Whether each value with a regular row that the access path admits matches. */
+export function rowsDecide(
+  { index, admitsOneRow, isTight }: Pick<AccessPath, 'index' | 'admitsOneRow' | 'isTight'>,
   filter: FilterNode,
 ): boolean {
-  if (index.arrayField >= 0 || orderFields.includes(-1)) return false;
+  // A row shows only one element, so the filter may ask a `[]` field for nothing but that element.
+  if (index.arrayField >= 0 && !(index.ordersTimes && admitsOneRow && isTight)) return false;
   return conjuncts(filter).every((condition) => isDecidedBy(index, condition));
+}
+
+/** Whether each such value also ranks by its row. */
+export function rowsProve(path: AccessPath, filter: FilterNode): boolean {
+  return path.orderFields.every((field) => field >= 0 && field !== path.index.arrayField) && rowsDecide(path, filter);
 }
 
 /**

@@ -6,7 +6,7 @@ import type { KeyRange } from '../../../base/key-ranges.ts';
 import { conjuncts } from '../../../encoding/json/filter/filter.ts';
 import type { QueryRequest } from '../../../encoding/json/query/request.ts';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.ts';
-import { rowsProve } from '../index-reads/row-proof.ts';
+import { rowsDecide } from '../index-reads/row-proof.ts';
 import { agreesWith, joined } from './access-path.ts';
 import { isExclusion, restrictionsOf, type Restriction } from './restrictions.ts';
 
@@ -44,7 +44,7 @@ export function pointPlanOf(request: QueryRequest, range: KeyRange, known: reado
     index,
     range,
     head,
-    rowsProve: !hasOtherConditions && rowsProve({ index, orderFields: [] }, filter),
+    rowsProve: !hasOtherConditions && rowsDecide({ index, admitsOneRow: true, isTight: true }, filter),
   };
 }
 

@@ -33,6 +33,8 @@ const SHORT_WORKER_TIMEOUT_MS = 1000;
 const LATE_MORSEL_FACTOR = 8;
 /** Counting the keys of one placement key merges no partitions, and is often done before a worker has started. */
 const ONE_PARTITION_FACTOR = 8;
+/** If values are larger than this, the main thread reads fewer keys before it tries the pool. */
+const OWN_BYTES_PER_KEY = 1024;
 /** Larger values cost little but their copy, and each morsel would read many of them twice. */
 const MAX_MEAN_VALUE_BYTES = 16 << 10;
 /** Morsels are sized to fill this part of their output, so that few of them overflow. */
@@ -126,7 +128,8 @@ export class PooledScan implements ItemSource {
       take(item);
     });
     this.done = own.done;
-    if (this.done || tally.keys < this.#ownKeys) return;
+    const isEnough = tally.keys >= this.#ownKeys || tally.bytes >= this.#ownKeys * OWN_BYTES_PER_KEY;
+    if (this.done || !isEnough) return;
     this.#tally = { keys: 0, bytes: 0 };
     if (!suitsWorkers(tally)) return;
     this.#rest = own.rest;

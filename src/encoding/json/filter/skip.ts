@@ -19,7 +19,7 @@ const CLOSE_BRACE = 0x7d;
 const TO_BRACE = 0x20;
 
 /** After this many plain bytes, the native search takes over. It needs several calls for an array. */
-const LONG_STRING_BYTES = 256;
+const LONG_STRING_BYTES = 160;
 const LONG_ARRAY_BYTES = 512;
 
 const ONES = 0x01010101;
@@ -28,6 +28,10 @@ const QUOTES = QUOTE * ONES;
 const BACKSLASHES = BACKSLASH * ONES;
 /** This mask also turns `|` into a backslash. Both occur only in strings. */
 const BRACES_TO_BRACKETS = ~(TO_BRACE * ONES);
+
+/** It takes any `Uint8Array`, whose own `indexOf` is several times slower. */
+// oxlint-disable-next-line unbound-method
+const nativeIndexOf: (this: Uint8Array, byte: number, start: number) => number = Buffer.prototype.indexOf;
 
 let viewed: Uint8Array = new Uint8Array(0);
 let view: DataView = new DataView(viewed.buffer);
@@ -128,8 +132,9 @@ function nextQuote(bytes: Uint8Array, words: DataView, start: number, end: numbe
     if ((low | high) !== 0) return (low !== 0 ? at + firstByteOf(low) : at + 4 + firstByteOf(high)) | 0;
   }
   if (end - at >= 8) {
-    const found = spanOf(bytes, at, end).indexOf(QUOTE);
-    return found === -1 ? end : at + found;
+    // The string ends before `end`, so the search needs no limit.
+    const found = nativeIndexOf.call(bytes, QUOTE, at);
+    return found === -1 || found > end ? end : found;
   }
   while (at < end && bytes[at] !== QUOTE) at++;
   return at;
@@ -141,7 +146,7 @@ function firstByteOf(highBits: number): number {
 }
 
 /** The native search takes no end, so it needs a view of its own. */
-function spanOf(bytes: Uint8Array, start: number, end: number): Buffer {
+export function spanOf(bytes: Uint8Array, start: number, end: number): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 

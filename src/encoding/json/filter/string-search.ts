@@ -1,10 +1,14 @@
-import { cachedViewOf } from './skip.ts';
+import { cachedViewOf, spanOf } from './skip.ts';
 
 const QUOTE = 0x22;
 const SLASH = 0x2f;
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 const FIRST_LEAD_BYTE = 0xc0;
+const UNICODE_ESCAPE = Uint8Array.of(BACKSLASH, LETTER_U);
+const SLASH_ESCAPE = Uint8Array.of(BACKSLASH, SLASH);
+/** From this length on, the native search is worth its calls. */
+const MIN_NATIVE_BYTES = 1024;
 const ONES = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 const BACKSLASHES = BACKSLASH * ONES;
@@ -23,6 +27,7 @@ export class StringSearch {
   readonly #first: number;
   readonly #last: number;
   readonly #hasSlash: boolean;
+  #tail: Uint8Array | undefined;
   /** A search gives up after this many further comparisons, so repetitive text cannot make it quadratic. */
   #comparisonsLeft = 0;
 
@@ -39,6 +44,7 @@ export class StringSearch {
   mayBeIn(bytes: Uint8Array, start: number, end: number): boolean {
     const text = this.#text;
     if (text.length === 0) return true;
+    if (end - start >= MIN_NATIVE_BYTES) return this.#mayBeInLong(spanOf(bytes, start, end));
     const words = cachedViewOf(bytes);
     const toLast = this.#last - this.#first;
     const firsts = Math.imul(text[this.#first]!, ONES);
@@ -49,6 +55,12 @@ export class StringSearch {
     for (; (at = nextCandidate(words, at, stop, firsts, lasts, toLast)) < stop; at += 8)
       if (this.#mayBeginIn(bytes, at, at + 8, end)) return true;
     return this.#mayBeginIn(bytes, at, end, end);
+  }
+
+  /** The native search looks for the first byte, so it begins with a distinctive one. */
+  #mayBeInLong(span: Buffer): boolean {
+    if (span.includes((this.#tail ??= this.#text.subarray(this.#first)))) return true;
+    return span.includes(UNICODE_ESCAPE) || (this.#hasSlash && span.includes(SLASH_ESCAPE));
   }
 
   /** Whether the characters are around one of the offsets in [from, to), or an escape there could hide them. */

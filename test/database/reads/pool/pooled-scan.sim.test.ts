@@ -189,6 +189,13 @@ test('a short scan, and one of large values, needs no worker', async () => {
   assert.equal(world.jobs, 0);
 });
 
+test('workers take over after few keys if the values have some KiB', async () => {
+  const world = await World.open();
+  for (let i = 0; i < LIMITS.ownKeys; i++) world.write(i, putRecord('1'.repeat(2000)));
+  assert.equal(await linesOf(world.scan(world.pool)), await linesOf(world.scan(undefined)));
+  assert.ok(world.jobs > 0);
+});
+
 test('the main thread goes on when a worker dies, and the workers after it', async () => {
   const world = await World.open();
   world.fill();

@@ -39,7 +39,7 @@ test('a string that a filter demands is found at every offset, in each spelling'
 
 test('the text that a pattern or an element demands is found at every offset, in each spelling', () => {
   const filters = ['b/é\\"', '(b/é|xy)\\".', '^.*b/é'].map((pattern) => `{"":{"$regex":"${pattern}"}}`);
-  for (let before = 0; before < 20; before++) {
+  for (const before of [...Array(20).keys(), 5000]) {
     for (let after = 1; after < 20; after++) {
       for (const spelling of ['b/é\\"', 'b\\/é\\"', '\\u0062/é\\"', 'b/\\u00e9\\"', 'b/é\\u0022']) {
         const string = `"${'b'.repeat(before)}${spelling}${'z'.repeat(after)}"`;
@@ -53,7 +53,7 @@ test('the text that a pattern or an element demands is found at every offset, in
 
 test('a repeated name wins in each spelling, however far behind the first one it is', () => {
   for (const again of ['"a/b"', '"a\\/b"', '"\\u0061/b"']) {
-    for (let gap = 100; gap < 140; gap++) {
+    for (const gap of [...Array.from({ length: 40 }, (_, i) => 100 + i), 5000]) {
       const valueWith = (rest: string): string => `{"a/b":1,"c":1,"d":"${'x'.repeat(gap)}"${rest}}`;
       assert.equal(matches('{"a/b":1,"c":1}', valueWith(`,"e":{${again}:2}`)), true);
       assert.equal(matches('{"a/b":1}', valueWith(`,${again} :2`)), false);
