@@ -209,9 +209,12 @@ export class Projection {
       if (child && (children.some(isWhole) || isContainer(bytes, valueStart) || child.writtenIn >= object)) {
         child.writtenIn = object;
         if (output.length > emptyLength) output.ascii(',');
-        output.bytes(bytes, at, nameEnd - at);
-        output.ascii(':');
-        at = this.#writeValue(children, bytes, valueStart, end);
+        // Most text has no white space, so one copy takes the name, the colon and a whole value.
+        const isOnePiece = child.isWhole && valueStart === nameEnd + 1;
+        const copyEnd = isOnePiece ? skipValue(bytes, words, valueStart, end) : nameEnd;
+        output.bytes(bytes, at, copyEnd - at);
+        if (!isOnePiece) output.ascii(':');
+        at = isOnePiece ? copyEnd : this.#writeValue(children, bytes, valueStart, end);
       } else {
         at = skipValue(bytes, words, valueStart, end);
       }
