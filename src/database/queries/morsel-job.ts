@@ -7,6 +7,7 @@ import type { SyncDisk } from '../../ports/disk.ts';
 import { CursorItem } from '../reads/record-view.ts';
 import type { Reducer, Summary } from '../reads/pool/reductions.ts';
 import { reduceMorsel, type ReduceScanOutput } from '../reads/pool/scan-job.ts';
+import { yieldCoreIfDue } from '../reads/pool/yield-core.ts';
 import { collectorOf, GroupCollector, type Collector, type Task } from './collector.ts';
 import type { Rank } from './rank.ts';
 
@@ -63,6 +64,7 @@ class MorselCollector implements Reducer {
     for (; cursor.valid && Atomics.load(this.#dropped, 0) === 0; cursor.next()) {
       item.show(cursor, false, this.#clockSteps);
       this.#last.keep(item);
+      yieldCoreIfDue(item.length);
       if (!this.#collector.offer(item) && this.#isByKey) break;
     }
     if (compareBytes(this.#last.view(), this.#lastKey) > 0) this.#lastKey = copyBytes(this.#last.view());

@@ -9,6 +9,7 @@ import { writeItemLines } from '../../../encoding/codec/items/item-line.ts';
 import type { Cursor } from '../../../storage/lsm/cursor.ts';
 import { KeyBuffer } from '../../../storage/lsm/key-buffer.ts';
 import { CursorItem } from '../record-view.ts';
+import { yieldCoreIfDue } from './yield-core.ts';
 
 export type Reduction =
   | { readonly kind: 'count' }
@@ -59,6 +60,7 @@ class Counter implements Reducer {
     for (; cursor.valid; cursor.next()) {
       last.keep(cursor);
       this.#count++;
+      yieldCoreIfDue(0);
     }
     if (compareBytes(last.view(), this.#lastKey) > 0) this.#lastKey = copyBytes(last.view());
   }
