@@ -95,8 +95,8 @@ test('a page gives the items of a range, whether or not some of its values have 
 test('the first page is larger if its items have no whole values', async (t) => {
   const { server, service } = await startServer(t);
   const limits: unknown[] = [];
-  service.query = async (request) => {
-    limits.push(request.limit);
+  service.query = async (request?: { limit: number }) => {
+    limits.push(request?.limit);
     return Buffer.from(EMPTY_PAGE);
   };
   const cairn = clientOf(t, server.port);

@@ -11,7 +11,7 @@ const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER
 
 let unyieldedBytes = 0;
 
-/** Call this for each row, with the number of its value's bytes that were read. */
+/** Only workers call this, for each row, with the number of its value's bytes that were read. */
 export function yieldCoreIfDue(valueBytes: number): void {
   unyieldedBytes += ROW_BYTES + valueBytes;
   if (unyieldedBytes < BYTES_PER_YIELD) return;
