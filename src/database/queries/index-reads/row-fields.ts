@@ -11,7 +11,7 @@ import type { AggregateRequest } from '../../../encoding/json/query/request.ts';
 import { INDEX_HEADER_BYTES, IRREGULAR_ROW, REGULAR_ROW } from '../../../storage/lsm/table/index-prefixes.ts';
 import type { Index } from '../../commands/index-rows.ts';
 import type { GroupSink } from '../plan.ts';
-import { rowsDecide } from './row-proof.ts';
+import { rowsDecide } from '../planner/restrictions.ts';
 
 /** The part of an `AccessPath` that is needed here. */
 interface AdmittedRows {

@@ -6,27 +6,17 @@
 // then builds each rank from a row alone. The caller must know that the row belongs to the version of the value that the
 // query reads, because an index may also have rows of other versions (rule rows-are-hints).
 
-import { conjuncts, type FilterNode } from '../../../encoding/json/filter/filter.ts';
+import type { FilterNode } from '../../../encoding/json/filter/filter.ts';
 import { MAX_ORDER_KEY_BYTES, MIN_CUT_KEY_BYTES, isCut, orderKeyEnd } from '../../../encoding/json/filter/order-key.ts';
 import type { AccessPath } from '../planner/access-path.ts';
-import { isDecidedBy } from '../planner/restrictions.ts';
+import { rowsDecide } from '../planner/restrictions.ts';
 import { RankView } from '../rank.ts';
 
 /** Scratch, valid until the next call of `rankOf`. */
 const rank = new RankView();
 const fieldStarts: number[] = [];
 
-/** Whether each value with a regular row that the access path admits matches. */
-export function rowsDecide(
-  { index, admitsOneRow, isTight }: Pick<AccessPath, 'index' | 'admitsOneRow' | 'isTight'>,
-  filter: FilterNode,
-): boolean {
-  // A row shows only one element, so the filter may ask a `[]` field for nothing but that element.
-  if (index.arrayField >= 0 && !(index.ordersTimes && admitsOneRow && isTight)) return false;
-  return conjuncts(filter).every((condition) => isDecidedBy(index, condition));
-}
-
-/** Whether each such value also ranks by its row. */
+/** Whether each value with a regular row that the access path admits matches, and ranks by that row. */
 export function rowsProve(path: AccessPath, filter: FilterNode): boolean {
   return path.orderFields.every((field) => field >= 0 && field !== path.index.arrayField) && rowsDecide(path, filter);
 }

@@ -6,9 +6,8 @@ import type { KeyRange } from '../../../base/key-ranges.ts';
 import { conjuncts } from '../../../encoding/json/filter/filter.ts';
 import type { QueryRequest } from '../../../encoding/json/query/request.ts';
 import { MAX_INDEXED_KEY_BYTES, type Index } from '../../commands/index-rows.ts';
-import { rowsDecide } from '../index-reads/row-proof.ts';
 import { agreesWith, joined } from './access-path.ts';
-import { isExclusion, restrictionsOf, type Restriction } from './restrictions.ts';
+import { isExclusion, restrictionsOf, rowsDecide, type Restriction } from './restrictions.ts';
 
 export interface PointPlan {
   readonly request: QueryRequest;

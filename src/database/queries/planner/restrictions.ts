@@ -104,8 +104,18 @@ function exclusionOf(condition: FilterNode): Restriction | null {
   return { path: own.path, keys: complement(own.keys), kind: 'negation', mayBeDisplaced: true };
 }
 
+/** Whether each value with a regular row that an access path admits matches. */
+export function rowsDecide(
+  { index, admitsOneRow, isTight }: { index: Index; admitsOneRow: boolean; isTight: boolean },
+  filter: FilterNode,
+): boolean {
+  // A row shows only one element, so the filter may ask a `[]` field for nothing but that element.
+  if (index.arrayField >= 0 && !(index.ordersTimes && admitsOneRow && isTight)) return false;
+  return conjuncts(filter).every((condition) => isDecidedBy(index, condition));
+}
+
 /** Whether the fields of a row decide the condition. */
-export function isDecidedBy({ paths, ordersTimes }: Index, condition: FilterNode): boolean {
+function isDecidedBy({ paths, ordersTimes }: Index, condition: FilterNode): boolean {
   const tested = condition.op === '$not' ? condition.child : condition;
   // The access path of a text index uses neither negations nor patterns.
   if (!('path' in tested) || (!ordersTimes && (condition.op === '$not' || condition.op === '$regex'))) return false;
