@@ -20,7 +20,6 @@ export const MAX_QUERY_PAGE_BYTES = 4 << 20;
 
 const SLOT_BYTES = 4;
 const LENGTHS_BYTES = 8;
-const PRESENT = -1;
 const DROPPED = 0xffff_ffff;
 /** Less garbage is not worth a compaction. */
 const MIN_GARBAGE_BYTES = 64 << 10;
@@ -76,13 +75,11 @@ export class BestItems {
     return bound === null || rank.compare(bound, this.#keyDirection) < 0;
   }
 
-  /** Ask `admits` first. An index may offer a key once for each of its rows, and the page keeps it once. */
+  /** Ask `admits` first. */
   add(rank: RankView, item: ItemView, keysOnly: boolean): void {
-    const index = this.#indexFor(rank);
-    if (index === PRESENT) return;
     const offset = this.#begin(rank);
     writeListItem(this.#entries, item, keysOnly);
-    this.#insert(rank, offset, index);
+    this.#insert(rank, offset);
   }
 
   partial(): Uint8Array {
@@ -107,12 +104,11 @@ export class BestItems {
     // All remaining entries rank after this entry.
     if (!this.admits(rank)) return partial.length;
     const itemBytes = itemBytesAt(partial, at);
-    const index = this.#indexFor(rank);
     if (itemBytes === 0) this.#cutBehind(rank);
-    else if (index !== PRESENT) {
+    else {
       const offset = this.#begin(rank);
       this.#entries.bytes(partial, end - itemBytes, itemBytes);
-      this.#insert(rank, offset, index);
+      this.#insert(rank, offset);
     }
     return end;
   }
@@ -181,7 +177,7 @@ export class BestItems {
   }
 
   /** Completes the entry that was written last, and drops what has no room any more. */
-  #insert(rank: RankView, offset: number, index: number): void {
+  #insert(rank: RankView, offset: number): void {
     const itemBytes = this.#entries.length - offset - LENGTHS_BYTES - rank.fieldsLength - rank.keyLength;
     const entries = this.#entries.room(0);
     writeUint32(entries, offset - SLOT_BYTES, 0);
@@ -192,6 +188,7 @@ export class BestItems {
       grown.set(this.#offsets);
       this.#offsets = grown;
     }
+    const index = this.#indexFor(rank);
     if (index < this.count) this.#offsets.copyWithin(index + 1, index, this.count);
     this.#offsets[index] = offset;
     this.count++;
@@ -203,14 +200,12 @@ export class BestItems {
     }
   }
 
-  /** How many entries come before this rank, or PRESENT. Items often come in order, so it tries the end first. */
+  /** How many entries come before this rank. Items often come in order, so it tries the end first. */
   #indexFor(rank: RankView): number {
     let low = 0;
     let high = this.count;
     for (let middle = high - 1; low < high; middle = (low + high) >>> 1) {
-      const order = rank.compare(this.#rankAt(middle), this.#keyDirection);
-      if (order === 0) return PRESENT;
-      if (order > 0) low = middle + 1;
+      if (rank.compare(this.#rankAt(middle), this.#keyDirection) > 0) low = middle + 1;
       else high = middle;
     }
     return low;
