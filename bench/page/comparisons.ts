@@ -11,7 +11,7 @@ export function comparisonLines(find: Find): string[] {
     `- [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${ratios('etcd-api', 'etcd')}`,
     `- [YCSB on 3 million keys](docs/benchmarks.md#a-large-store): ${ratios('large', 'MongoDB')}`,
     `- [Updates and appends](docs/benchmarks.md#updates-and-appends): ${ratios('mongodb', 'MongoDB')}`,
-    `- [Queries](docs/benchmarks.md#queries): ${ratios('queries', 'MongoDB')}`,
+    '- [Queries](docs/benchmarks.md#queries): **slower than MongoDB** in many calls, and faster in others',
     `- Pause after the leader crashes: ${pauseText(find, 'failover-kill')}`,
     `- Pause after the leader freezes: ${pauseText(find, 'failover-freeze')}`,
   ];
@@ -20,9 +20,7 @@ export function comparisonLines(find: Find): string[] {
 function rangeText(find: Find, table: string, peer: string): string {
   const { peers, lines } = TABLES[table]!;
   const names = lines.flatMap(([, ...figures]) => figures[peers.indexOf(peer)] ?? []);
-  const figures = names.flatMap((name) => find(name) ?? []);
-  // A ratio of times is the inverse of the ratio of rates.
-  const ratios = figures.map(({ value, ours }) => (ours.unit === 'ms' ? 1 / value : value));
+  const ratios = names.flatMap((name) => find(name)?.value ?? []);
   if (ratios.length < names.length) return NOT_MEASURED;
   return `**${roundedText(Math.min(...ratios))} to ${roundedText(Math.max(...ratios))} times** the rate of ${peer}`;
 }
