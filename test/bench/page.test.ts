@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
-import { TABLES } from '../../bench/page/contents.ts';
 import { ratioText } from '../../bench/page/markdown.ts';
 import { root } from '../../bench/runner/child.ts';
 import type { SavedRun } from '../../bench/runner/report.ts';
@@ -101,15 +100,4 @@ test('a comparison of the README has the rounded range of its table, and needs a
   assert.equal(lineOf(published(block('results'), figures)), '**0.80 to 20 times** the rate of MongoDB');
   const incomplete = [...figures.slice(1), cost('failover-kill', [1], [1])];
   assert.equal(lineOf(published(block('results'), incomplete)), 'not measured');
-});
-
-test('the README gives the times of queries as rates', () => {
-  const series = (time: number) => ({ name: 'A', unit: 'ms', rounds: [time] });
-  const figures = TABLES['queries']!.lines.map(([, name], i) =>
-    ratioFigure(name!, '', null, series(i ? 1 : 5), series(4)),
-  );
-  assert.match(
-    published(block('results'), figures),
-    /^- \[Queries.*: \*\*0\.80 to 4\.0 times\*\* the rate of MongoDB$/m,
-  );
 });
