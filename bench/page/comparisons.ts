@@ -11,7 +11,6 @@ export function comparisonLines(find: Find): string[] {
     `- [Cairn's etcd port](docs/benchmarks.md#the-etcd-api): ${ratios('etcd-api', 'etcd')}`,
     `- [YCSB on 3 million keys](docs/benchmarks.md#a-large-store): ${ratios('large', 'MongoDB')}`,
     `- [Updates and appends](docs/benchmarks.md#updates-and-appends): ${ratios('mongodb', 'MongoDB')}`,
-    '- [Queries](docs/benchmarks.md#queries): **slower than MongoDB** in many calls, and faster in others',
     `- Pause after the leader crashes: ${pauseText(find, 'failover-kill')}`,
     `- Pause after the leader freezes: ${pauseText(find, 'failover-freeze')}`,
   ];
