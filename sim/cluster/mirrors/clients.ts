@@ -198,6 +198,8 @@ export class Clients {
       // but reads linearizably if there is a minRevision. That revision may belong to another branch, which the source
       // never reaches.
       const ageMs = isMirror ? stalenessMs + site.setBackMs : minRevision > 0 && !wasMirror ? 0 : Infinity;
+      // The key's leader lists the versions, and it may have applied a promotion that this node has not.
+      const isBounded = isMirror && (read.kind !== 'versions' || !site.hasSourceNode);
       const call = {
         span: [first, mirror.role.state] as const,
         what: `the ${kind} ${name} of ${service.nodeId} at ${invokedMs.toFixed(0)} ms`,
@@ -206,7 +208,7 @@ export class Clients {
         stalenessMs: { past: Infinity, stale: ageMs, linearizable: 0 }[kind],
         isLinearizable: kind === 'linearizable',
         minRevision: at || (isMirror ? minRevision : 0),
-        maxRevision: isMirror ? site.markFor(mirror) : Infinity,
+        maxRevision: isBounded ? site.markFor(mirror) : Infinity,
       };
       checker.answered(call, read);
       return read;

@@ -122,6 +122,10 @@ export class Site {
     return state && state.copy !== null;
   }
 
+  get hasSourceNode(): boolean {
+    return this.nodes.some(({ mirror }) => mirror.status().role === 'source');
+  }
+
   get hasDiverged(): boolean {
     const { nodes } = this;
     return nodes.length > 0 && nodes.every(({ mirror }) => mirror.role.state.divergence !== null);
