@@ -140,7 +140,7 @@ export async function runBusyCluster(folder: string, hasTls: boolean): Promise<b
     check('health check', REPEATS, MAX_WAIT_MS, () => busy.fetch('/readyz', undefined, 'GET', 'management')),
     check('delay of a watch', REPEATS, MAX_WAIT_MS, untilWatched),
     check('export', 1, MAX_JOB_MS, () => exportKeys(busy)),
-    check('backup', 1, MAX_JOB_MS, () => backUp(busy, path.join(folder, 'backup'))),
+    check('backup', 1, MAX_JOB_MS, () => backUp(busy, path.join(folder, 'cluster-backup'))),
     check('follower catches up', 1, MAX_JOB_MS, () => untilCaughtUp(follower)),
   ]);
   const rateOf = (counter: Int32Array): number => Math.round((1000 * counter[0]!) / (performance.now() - startedMs));
