@@ -20,6 +20,7 @@ export const MAX_QUERY_PAGE_BYTES = 4 << 20;
 
 const SLOT_BYTES = 4;
 const LENGTHS_BYTES = 8;
+const PRESENT = -1;
 const DROPPED = 0xffff_ffff;
 /** Less garbage is not worth a compaction. */
 const MIN_GARBAGE_BYTES = 64 << 10;
@@ -75,7 +76,7 @@ export class BestItems {
     return bound === null || rank.compare(bound, this.#keyDirection) < 0;
   }
 
-  /** Ask `admits` first. */
+  /** Ask `admits` first. An index may offer a key once for each of its rows, and the page keeps it once. */
   add(rank: RankView, item: ItemView, keysOnly: boolean): void {
     const offset = this.#begin(rank);
     writeListItem(this.#entries, item, keysOnly);
@@ -178,6 +179,12 @@ export class BestItems {
 
   /** Completes the entry that was written last, and drops what has no room any more. */
   #insert(rank: RankView, offset: number): void {
+    // The search follows the write, because `#entry` would otherwise keep an outgrown buffer in memory.
+    const index = this.#indexFor(rank);
+    if (index === PRESENT) {
+      this.#entries.length = offset - SLOT_BYTES;
+      return;
+    }
     const itemBytes = this.#entries.length - offset - LENGTHS_BYTES - rank.fieldsLength - rank.keyLength;
     const entries = this.#entries.room(0);
     writeUint32(entries, offset - SLOT_BYTES, 0);
@@ -188,7 +195,6 @@ export class BestItems {
       grown.set(this.#offsets);
       this.#offsets = grown;
     }
-    const index = this.#indexFor(rank);
     if (index < this.count) this.#offsets.copyWithin(index + 1, index, this.count);
     this.#offsets[index] = offset;
     this.count++;
@@ -200,12 +206,14 @@ export class BestItems {
     }
   }
 
-  /** How many entries come before this rank. Items often come in order, so it tries the end first. */
+  /** How many entries come before this rank, or PRESENT. Items often come in order, so it tries the end first. */
   #indexFor(rank: RankView): number {
     let low = 0;
     let high = this.count;
     for (let middle = high - 1; low < high; middle = (low + high) >>> 1) {
-      if (rank.compare(this.#rankAt(middle), this.#keyDirection) > 0) low = middle + 1;
+      const order = rank.compare(this.#rankAt(middle), this.#keyDirection);
+      if (order === 0) return PRESENT;
+      if (order > 0) low = middle + 1;
       else high = middle;
     }
     return low;
