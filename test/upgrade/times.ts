@@ -16,7 +16,7 @@ declare const Temporal: { Instant: { compare(a: string, b: string): number } };
 
 const NAMES = ['n1', 'n2', 'n3'];
 const PREFIX = 'event:';
-const INDEXES = { at: ['at'], kind: ['kind', 'at'], seen: ['seen[]'], stop: ['stops.0.at'] };
+const INDEXES = { at: ['at'], kind: ['kind', 'at'], seen: ['seen[]'], stop: ['stops.0.at'], size: ['parts.size[]'] };
 const PAGE_ITEMS = 11;
 const TEN = '2027-01-09T10:00:00Z';
 const TEN_IN_TOKYO = '2027-01-09T19:00:00+09:00';
@@ -39,6 +39,8 @@ const TIMES = [
   '2027-01-08T12:00:00.000Z',
   '2027-01-10T12:00:00.000Z',
 ];
+/** The first two are above 1 and below 2. Only the conversion writes the marker row by which an index finds the array. */
+const SIZES = [1.5, [0, 3], 5, [3, 4]] as const;
 
 interface Event {
   readonly key: string;
@@ -46,6 +48,7 @@ interface Event {
   readonly at: string;
   readonly seen: readonly string[];
   readonly stops: readonly [{ readonly at: string }];
+  readonly parts: readonly [{ readonly size: (typeof SIZES)[number] }];
 }
 
 type Order = (a: string, b: string) => number;
@@ -84,10 +87,15 @@ const WITH_OFFSET: Question = {
   query: { index: 'at', filter: { at: { $gt: TEN_IN_TOKYO } }, sort: ['at'] },
   matches: ({ at }, order) => order(at, TEN_IN_TOKYO) > 0,
 };
+const BY_ELEMENT: Question = {
+  query: { index: 'size', filter: { parts: { $elemMatch: { size: { $gt: 1, $lt: 2 } } } }, sort: ['at'] },
+  matches: ({ parts }) => SIZES.indexOf(parts[0].size) < 2,
+};
 
 function eventOf(i: number): Event {
   const timeAt = (step: number): string => TIMES[(i * step) % TIMES.length]!;
-  return { key: PREFIX + i, kind: i % 3, at: timeAt(1), seen: [timeAt(2), timeAt(3)], stops: [{ at: timeAt(5) }] };
+  const times = { at: timeAt(1), seen: [timeAt(2), timeAt(3)], stops: [{ at: timeAt(5) }] } as const;
+  return { key: PREFIX + i, kind: i % 3, ...times, parts: [{ size: SIZES[i % SIZES.length]! }] };
 }
 
 function expectedKeys(events: readonly Event[], { query, matches }: Question, order: Order): string[] {
@@ -205,7 +213,7 @@ export async function convertIndexesOfTimes(t: TestContext, old: Build): Promise
     await until('the standby has all keys', async () => {
       return (await keysOf(standby, ['n1'], ALL.query)).length === events.length;
     });
-    const questions = [...OLD_QUESTIONS, BY_POSITION, WITH_OFFSET];
+    const questions = [...OLD_QUESTIONS, BY_POSITION, WITH_OFFSET, BY_ELEMENT];
     await Promise.all([nodes, standby].map((cluster) => check(cluster, questions, byInstant)));
   });
 }
