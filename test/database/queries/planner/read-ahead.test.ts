@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { BLOCKED, type Engine } from '../../../../src/storage/engine/engine.ts';
 import type { Lookup } from '../../../../src/storage/engine/lookup.ts';
+import { LookupReadahead } from '../../../../src/storage/engine/lookup-readahead.ts';
 import { keysOf, query, QueryWorld } from '../query-world.ts';
 import { createIndexes, fill, ROOMY, valuesOf } from './indexed-world.ts';
 
@@ -24,7 +25,7 @@ function pretendOnDisk(t: TestContext, engine: Engine, isOnDisk: (lookup: Lookup
 
 /** Resolves with the world and the keys of the values, in the order of an index. */
 async function indexed(count: number, valueOf: (n: number) => object): Promise<[QueryWorld, string[]]> {
-  const world = await QueryWorld.start(1, { ...ROOMY, maxValueBytes: 64 << 10 });
+  const world = await QueryWorld.start(1, { ...ROOMY, maxValueBytes: 64 << 10, blockCacheSizeBytes: 4 << 20 });
   await createIndexes(world, { n: { prefix: '', fields: ['n'] } });
   const values = valuesOf(count, (n) => ({ n: -n, ...valueOf(n) }));
   await fill(world, values, 1);
@@ -89,3 +90,22 @@ test('`examined` depends neither on the rows of other prefixes nor on which valu
   );
   assert.equal(await examined(), 10);
 });
+
+/** Reads values that are only on disk, and resolves with the number of look-ups that have waited. */
+async function readFromDisk(t: TestContext, sort: string) {
+  const [world] = await indexed(1500, () => ({ pad: 'x'.repeat(200) }));
+  const { engine } = world.nodes[0]!;
+  await world.run(engine.compact());
+  const reads = t.mock.method(engine, 'readBlocked');
+  const page = await world.run(query(world.service, { ...SORTED, sort: [sort], limit: 1500, keysOnly: true }));
+  assert.equal(new Set(keysOf(page)).size, 1500);
+  return reads.mock.callCount();
+}
+
+for (const sort of ['n', '-n']) {
+  test(`values whose keys grow with the index are read ahead, sorted by ${sort}`, async (t) => {
+    const waits = await readFromDisk(t, sort);
+    t.mock.method(LookupReadahead.prototype, 'missed', () => {});
+    assert.ok(waits < 0.75 * (await readFromDisk(t, sort)));
+  });
+}
