@@ -36,6 +36,8 @@ const VERSIONS = {
     'container-operands',
     /** A start keeps the sector after the log's last record. An earlier start may truncate it, which looks like a loss. */
     'kept-log-end',
+    /** `$[]` and `$[name]` in an update. An earlier leader would reject the path as misspelled. */
+    'array-filters',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

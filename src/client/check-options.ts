@@ -174,7 +174,8 @@ const INCREMENT: Rules<TransactionIncrementOptions> = {
   ttlSeconds: EXPIRY.ttlSeconds,
 };
 const PATCH: Rules<TransactionPatchOptions> = { ttlSeconds: PATCH_TTL };
-const UPDATE: Rules<TransactionUpdateOptions> = { ...PATCH, upsert: FLAG };
+const ARRAY_FILTERS: Rule = { expected: 'an array of filters', isType: Array.isArray, isUsable: any };
+const UPDATE: Rules<TransactionUpdateOptions> = { ...PATCH, upsert: FLAG, arrayFilters: ARRAY_FILTERS };
 const KEYS = { prefix: KEY, startKey: KEY, endKey: KEY };
 const RANGE: Rules<TransactionRangeOptions> = {
   ...KEYS,
@@ -274,7 +275,13 @@ export const CALL_OPTIONS = {
     ttlSeconds: PATCH_TTL,
     runId: TEXT,
   } satisfies Rules<PatchManyOptions>,
-  updateMany: { ...DELETE_MANY, update: FILTER, ttlSeconds: PATCH_TTL, runId: TEXT } satisfies Rules<UpdateManyOptions>,
+  updateMany: {
+    ...DELETE_MANY,
+    update: FILTER,
+    arrayFilters: ARRAY_FILTERS,
+    ttlSeconds: PATCH_TTL,
+    runId: TEXT,
+  } satisfies Rules<UpdateManyOptions>,
   schema: {
     ...CALL,
     mode: {

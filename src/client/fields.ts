@@ -7,7 +7,7 @@ import { JsonText } from '../encoding/json/json-text.ts';
 import { findUpdateSyntax } from '../encoding/json/update-syntax.ts';
 import { OPERATIONS, checkMembers } from './check-options.ts';
 import { ClientError, clientError, invalid } from './errors.ts';
-import { updateText } from './filter-text.ts';
+import { filterText, updateText } from './filter-text.ts';
 import { found } from './found.ts';
 import { jsonBytes, parseJson } from './json-value.ts';
 import { keyedResult } from './keyed-result.ts';
@@ -110,10 +110,22 @@ function refuseOperators(patch: JsonText, where: string): void {
 }
 
 /** Bytes are JSON text. The node refuses each member that is not an operator. */
-export function updateFields(update: object, { ttlSeconds, upsert }: UpdateOptions, where: string): ChangeFields {
-  const patch = givenJson(update) ?? Buffer.from(updateText(update, where), 'utf8');
-  const fields = { patch, format: wire.PatchFormat.UPDATE };
+export function updateFields(update: object, options: UpdateOptions, where: string): ChangeFields {
+  const { ttlSeconds, upsert, arrayFilters } = options;
+  const json = givenJson(update) ?? Buffer.from(updateText(update, where), 'utf8');
+  const fields = {
+    patch: arrayFilters?.length ? withArrayFilters(json, arrayFilters) : json,
+    format: wire.PatchFormat.UPDATE,
+  };
   return Object.assign(fields, ttlSeconds !== undefined && { ttlSeconds }, upsert && { upsert });
+}
+
+/** An update without operators stays as it is, and the node refuses it. */
+function withArrayFilters(update: Uint8Array, filters: readonly unknown[]): Uint8Array {
+  const texts = Array.from(filters, (filter, i) => filterText(filter, `arrayFilters[${i}]`));
+  const text = new JsonText(update, 1);
+  if (!text.isObject(0) || text.next(0) === 1) return update;
+  return Buffer.concat([update.subarray(0, text.end(0) - 1), Buffer.from(`,"$arrayFilters":[${texts.join()}]}`)]);
 }
 
 /** A copy of JSON text that is given as bytes, else null. */

@@ -33,6 +33,8 @@ export function updateText(update: UpdateOperators, where: string): string {
   // JSON leaves out `{ $set: undefined }`, and a node refuses an update without operators.
   const operators = Object.entries(update).map(([name, paths]) => [name, paths === undefined ? {} : paths]);
   const text = jsonText(Object.fromEntries(operators), where);
+  const filters = '$arrayFilters' in update && Array.isArray(update.$arrayFilters) ? update.$arrayFilters : [];
+  for (const [i, filter] of filters.entries()) checkConditions(filter, `${where} at /$arrayFilters/${i}`);
   keptMembers(update.$unset, `${where} at /$unset`);
   for (const { value, place } of keptMembers(update.$pull, `${where} at /$pull`)) checkConditions(value, place);
   for (const operator of ['$push', '$addToSet'] as const) {

@@ -40,7 +40,7 @@ export function patchMany(calls: Calls, options: PatchManyOptions): Promise<Filt
 
 export function updateMany(calls: Calls, options: UpdateManyOptions): Promise<FilteredWriteResult> {
   const selection = selectionMembers(options, CALL_OPTIONS.updateMany);
-  const { patch } = updateFields(options.update, {}, 'options.update');
+  const { patch } = updateFields(options.update, options, 'options.update');
   const members = [...selection, ...changeMembers('update', patch, options)];
   return new FilteredWriteRun(calls, 'patchMany', members, options, true).run();
 }

@@ -160,6 +160,13 @@ export interface UpdateOptions extends WriteOptions {
   readonly ttlSeconds?: number;
   /** Creates a missing key, instead of failing with `key_not_found`. */
   readonly upsert?: boolean;
+  /**
+   * One filter for each `$[name]` in the paths. Its paths begin with that name, which stands for an element.
+   *
+   * @example
+   * await cairn.update('cart:7', { $inc: { 'items.$[line].count': 1 } }, { arrayFilters: [{ 'line.sku': 'tea' }] });
+   */
+  readonly arrayFilters?: readonly (Filter<bigint | Textual> | Uint8Array)[];
 }
 
 /** The expiry is that of the new key. The counter keeps its own. */
@@ -334,6 +341,7 @@ export type TxnOperation =
       readonly changes: UpdateOperators | Uint8Array;
       readonly ttlSeconds?: number;
       readonly upsert?: boolean;
+      readonly arrayFilters?: NonNullable<UpdateOptions['arrayFilters']>;
     }
   /** Stores a value under a prefix and the next number, as `append` of the client does. All keys need one hash tag. */
   | ({ readonly append: string } & Omit<AppendOptions, keyof CallOptions> &

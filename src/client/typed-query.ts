@@ -21,7 +21,7 @@ type Position = `${bigint}`;
 
 /**
  * All members at any depth. A number selects an element of an array. With `Passes`, a path also passes through an
- * array to the members of all its elements.
+ * array to the members of all its elements. Without, it is the path of an update, and may have `$[]` or `$[name]`.
  */
 export type MembersOf<Value, Passes = true, Parents extends unknown[] = []> = unknown extends Value
   ? AnyMember
@@ -29,7 +29,11 @@ export type MembersOf<Value, Passes = true, Parents extends unknown[] = []> = un
     ? Value extends Scalar
       ? never
       : AnyMember
-    : MembersBelow<ChildrenOf<Value> | (Passes extends true ? PassedChildren<Value> : never), Passes, Parents>;
+    : MembersBelow<
+        ChildrenOf<Value> | (Passes extends true ? PassedChildren<Value> : SelectedChildren<Value>),
+        Passes,
+        Parents
+      >;
 
 /** The members that one step selects. */
 type ChildrenOf<Value> = unknown extends Value
@@ -47,6 +51,8 @@ type ChildNamed<Value, Name extends keyof Value> = Name extends string | number
   : never;
 
 type PassedChildren<Value> = ChildrenOf<Exclude<ElementOf<Value>, readonly unknown[]>>;
+
+type SelectedChildren<Value> = Value extends readonly (infer Element)[] ? readonly [`$[${string}]`, Element] : never;
 
 /** A child with its own members. The child of a record has any path. */
 type MembersBelow<Child, Passes, Parents extends unknown[]> = Child extends Member

@@ -4,6 +4,7 @@
 // The interfaces declare their variance with `in out`. Without that, the compiler runs out of memory when it derives the
 // variance for a generic function that passes an update on.
 
+import type { UpdateOptions } from './options.ts';
 import type { ChangeManyOptions } from './query-types.ts';
 import type { BoundOf, ElementMatchOf, FilterOf, Member, MembersOf, UncheckedPath, Written } from './typed-query.ts';
 import type { UpdateOperators } from './update-types.ts';
@@ -27,10 +28,15 @@ interface OperandsOf<in out Value, in out Element = ElementIn<Value>> {
 }
 
 type ByPath<Members extends Member, Operator extends keyof OperandsOf<unknown>> = {
-  readonly [Each in Members as Each[0]]?: OperandsOf<Each[1]>[Operator];
+  readonly [Each in Members as Each[0]]?: OperandsOf<ValueAt<Members, Each>>[Operator];
 };
 
-/** A path of an update selects one member, so it does not pass through an array. */
+/** The pattern of `a.$[name]` also matches `a.$[x].$[y]`, so it must admit the values of such longer paths. */
+type ValueAt<Members extends Member, Each extends Member> = Each[0] extends `${string}$[${string}]${string}`
+  ? Extract<Members, readonly [Each[0], unknown]>[1]
+  : Each[1];
+
+/** A path of an update passes through an array only with a position, `$[]` or `$[name]`. */
 interface OperatorsOf<
   in out T,
   in out Members extends Member = MembersOf<T, false> | readonly [UncheckedPath, unknown],
@@ -54,7 +60,8 @@ interface OperatorsOf<
  */
 export type UpdateOf<T> = unknown extends T ? UpdateOperators : OperatorsOf<T>;
 
-export interface UpdateManyOptions<in out T = unknown> extends Omit<ChangeManyOptions, 'filter'> {
+export interface UpdateManyOptions<in out T = unknown>
+  extends Omit<ChangeManyOptions, 'filter'>, Pick<UpdateOptions, 'arrayFilters'> {
   /** `{}` selects all JSON values. */
   readonly filter: FilterOf<T> | Uint8Array;
   /** The operators or their JSON text, as in `update`. They never create a key. */

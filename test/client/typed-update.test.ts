@@ -27,6 +27,8 @@ const valid: UpdateOf<Order>[] = [
   { $set: { status: 'paid', 'address.city': 'Oslo', createdAt: new Date(), paidAt: '2027', total: undefined } },
   { $set: { address: { city: 'Oslo' }, 'items.0.sku': 'tea', 'tags.1': 'a', 'grid.0.1': 5, '/a.b': 1 } },
   { $set: some },
+  { $set: { 'tags.$[]': 'a', 'grid.$[].$[]': 5 }, $inc: { 'items.$[].count': 1 } },
+  { $push: { 'grid.$[]': 5 } },
   { $setOnInsert: order },
   { $unset: { paidAt: '', 'address.zip': true } },
   { $inc: { total: 1n, 'items.0.count': -1, 'stock.tea': 1, 'notes.any.path': 1, 'replaces.total': 1 } },
@@ -51,6 +53,12 @@ export const invalid: UpdateOf<Order>[] = [
   { $inc: { 'items.0.cuont': 1 } },
   // @ts-expect-error The name is misspelled.
   { $unset: { paid: '' } },
+  // @ts-expect-error A selected element has no such member.
+  { $inc: { 'items.$[line].cuont': 1 } },
+  // @ts-expect-error The member of a selected element has another type.
+  { $set: { 'items.$[line].count': 'two' } },
+  // @ts-expect-error Only an array has elements.
+  { $set: { 'status.$[]': 'paid' } },
   // @ts-expect-error The member is not a number.
   { $inc: { status: 1 } },
   // @ts-expect-error A number is not compared with a string.
@@ -72,6 +80,8 @@ export function callsWithTypeArgument(cairn: CairnClient): unknown {
   return [
     cairn.update<Order>('a', { $inc: { total: 1 } }),
     cairn.update<Order>('a', Buffer.from('{}')),
+    cairn.update<Order>('a', { $inc: { 'items.$[line].count': 1 } }, { arrayFilters: [{ 'line.sku': 'tea' }] }),
+    cairn.update<Order>('a', { $inc: { 'grid.$[row].$[cell]': 1 } }, { arrayFilters: [{ row: 1 }, { cell: 1n }] }),
     cairn.update('a', update),
     cairn.update('a', { $set: { any: 1 } }),
     cairn.txn({ success: [{ update: 'a', changes: update }] }),

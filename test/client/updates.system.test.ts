@@ -13,7 +13,7 @@ type Way = (
   cairn: CairnClient,
   key: string,
   update: object,
-  options: Pick<UpdateOptions, 'upsert'>,
+  options: Pick<UpdateOptions, 'upsert' | 'arrayFilters'>,
 ) => Promise<unknown>;
 
 const WAYS: Record<string, Way> = {
@@ -35,6 +35,48 @@ test('an update creates a key only with upsert, and refuses other members, in ev
     await assert.rejects(send(cairn, key, { $inc: { members: 1 } }, {}), { name: 'PatchError' }, key);
     assert.deepEqual((await cairn.get(key))!.value, { stats: { joins: 2 }, members: ['ann'], isNew: true }, key);
   }
+});
+
+test('array filters select elements in every way to send an update, and indexes follow', async (t) => {
+  const cairn = node.client(t);
+  await cairn.createIndex('by-count', { prefix: 'cart:', fields: ['items.count[]'] });
+  await cairn.createIndex('by-first', { prefix: 'cart:', fields: ['items.0.count'] });
+  for (const name of ['by-count', 'by-first']) await cairn.waitForIndex(name);
+  const itemsWith = (count: number): object[] => [
+    { sku: 'tea', count },
+    { sku: 'jam', count: 0 },
+  ];
+  await cairn.put('cart:7', { items: itemsWith(1) });
+  const ways: Record<string, Way> = {
+    ...WAYS,
+    many: (_, prefix, update, options) => cairn.updateMany({ prefix, filter: {}, update, ...options }),
+    read: (_, key, update, options) =>
+      cairn.transaction(async (tx) => {
+        tx.update(key, update, options);
+        assert.deepEqual((await tx.get(key))!.value, { items: itemsWith(count) });
+      }),
+    command: (_, key, update, { arrayFilters: $arrayFilters }) =>
+      cli(`update ${key} ${JSON.stringify({ ...update, $arrayFilters })}`),
+  };
+  const update = { $inc: { 'items.$[line].count': 1 } };
+  let count = 1;
+  for (const [name, send] of Object.entries(ways)) {
+    count++;
+    await send(cairn, 'cart:7', update, { arrayFilters: [{ 'line.sku': 'tea' }] });
+    assert.deepEqual((await cairn.get('cart:7'))!.value, { items: itemsWith(count) }, name);
+    for (const [index, path] of [
+      ['by-count', 'items.count'],
+      ['by-first', 'items.0.count'],
+    ] as const) {
+      const found = (n: number): Promise<unknown[]> =>
+        Array.fromAsync(cairn.query({ prefix: 'cart:', filter: { [path]: n }, index, keysOnly: true }));
+      assert.deepEqual([(await found(count - 1)).length, (await found(count)).length], [0, 1], `${name} ${index}`);
+    }
+  }
+  const arrayFilters = [{ 'line.sku': 'tea', 'line.size': undefined }] as never;
+  await assert.rejects(cairn.update('cart:7', update, { arrayFilters }), { name: 'TypeError', message: /undefined/ });
+  const dry = { prefix: 'cart:', filter: {}, update: { $inc: { 'items.$[].sku': 1 } }, dryRun: true };
+  assert.match((await cairn.updateMany(dry)).failures[0]!.message, /expected a number/);
 });
 
 test('undefined in a removal is refused, and in $set it is left out as in any value', async (t) => {

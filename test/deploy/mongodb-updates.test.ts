@@ -61,9 +61,8 @@ const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
     [{ a: [1, 2] }, { $pull: { a: { $not: { $gt: 1 } } } }, REFUSED, { a: [2] }],
   ],
   'the path `/a`': [[{}, { $set: { '/a': 1 } }, { '/a': 1 }, { a: 1 }]],
-  '`tags.$[]`, `tags.01`, `$position`, `$sort`': [
+  '`tags.01`, `$position`, `$sort`': [
     [{ l: [1, 2] }, { $set: { 'l.01': 3 } }, { l: [1, 3] }, REFUSED],
-    [{ a: [1] }, { $set: { 'a.$[]': 2 } }, { a: [2] }, REFUSED],
     [{ a: [1] }, { $push: { a: { $each: [2], $position: 0 } } }, { a: [2, 1] }, REFUSED],
     [{ a: [2] }, { $push: { a: { $each: [1], $sort: 1 } } }, { a: [1, 2] }, REFUSED],
   ],
@@ -99,6 +98,41 @@ const CHOSEN: readonly Case[] = [
   { $pull: { list: { $gt: 1, a: 1 } } },
 ].flatMap((update) => [null, { n: 1, list: [1, 2] }].map((value) => ({ value, update })));
 
+const CHOSEN_SELECTORS: readonly Case[] = (
+  [
+    [{ $set: { 'a.$.n': 1 } }],
+    [{ $set: { '$[]': 1 } }],
+    [{ $set: { 'a.$[I]': 1 } }, { I: 1 }],
+    [{ $set: { 'a.$[i_1]': 1 } }, { i_1: 1 }],
+    [{ $set: { 'a.$[lineNo2].n': 0 } }, { 'lineNo2.n': 2 }],
+    [{ $set: { 'a.$[i]': 1 } }, {}],
+    [{ $set: { 'a.$[i]': 1 } }, { i: 1, j: 1 }],
+    [{ $set: { 'a.$[i]': 1 } }, { $or: [{ i: 1 }, { j: 1 }] }],
+    [{ $set: { 'a.$[].n': 1, 'a.0.m': 1 } }],
+    [{ $set: { 'a.$[].n': 1, 'a.$[i].m': 1 } }, { 'i.n': 2 }],
+    [{ $inc: { 'a.$[i].n': 1, 'a.$[j].n': 5 } }, { 'i.n': 1 }, { 'j.n': 2 }],
+    [{ $inc: { 'a.$[i].n': 1, 'a.$[j].n': 5 } }, { 'i.n': 1 }, { 'j.n': { $gt: 0 } }],
+    [{ $unset: { 'a.$[i].x': 1, 'a.$[].x.y': 1 } }, { 'i.n': 1 }],
+    [{ $set: { 'a.$[i].b.$[k]': 0, 'a.$[].b.$[k]': 0 } }, { 'i.n': 1 }, { k: 9 }],
+    [{ $set: { 'a.$[i].b.$[k]': 0, 'a.$[].b.$[l]': 7 } }, { 'i.n': 1 }, { k: 1 }, { l: 2 }],
+    [{ $set: { 'a.$[i].b.$[k]': 0, 'a.$[].b.$[]': 7 } }, { 'i.n': 1 }, { k: 1 }],
+    [{ $set: { 'a.$[i].b.0': 0, 'a.$[].b.$[k]': 7 } }, { 'i.n': 1 }, { k: 2 }],
+    [{ $max: { 'a.$[].n': 2 }, $min: { 'a.$[].b.$[]': 1 } }],
+    [{ $setOnInsert: { a: [1] }, $inc: { 'a.$[]': 1 } }],
+    [{ $setOnInsert: { 'none.$[]': 1 } }],
+  ] as Document[][]
+).flatMap(([update, ...$arrayFilters]) =>
+  [
+    null,
+    {
+      a: [
+        { n: 1, b: [1, 2] },
+        { n: 2, b: [2] },
+      ],
+    },
+  ].map((value) => ({ value, update: { ...update, $arrayFilters } })),
+);
+
 function textOfCairn(value: string | null, update: string): string {
   try {
     const target = value === null ? null : Buffer.from(value);
@@ -118,7 +152,9 @@ async function resultsOfMongo(database: Db, cases: readonly Case[]): Promise<Res
   const values = database.collection<{ _id: number }>('values');
   await values.deleteMany({});
   await values.insertMany(cases.flatMap(({ value }, _id) => (value === null ? [] : { _id, ...value })));
-  const updates = cases.map(({ update }, _id) => ({ updateOne: { filter: { _id }, update, upsert: true } }));
+  const updates = cases.map(({ update: { $arrayFilters: arrayFilters = [], ...update } }, _id) => ({
+    updateOne: { filter: { _id }, update, arrayFilters, upsert: true },
+  }));
   const refused = new Set<number>();
   await values.bulkWrite(updates, { ordered: false }).catch((error: unknown) => {
     if (!(error instanceof MongoBulkWriteError)) throw error;
@@ -162,6 +198,21 @@ test('the updates of Cairn and MongoDB', { skip: missing('mongod') }, async (t) 
         changing.some(({ update }) => Object.keys(update).join() === operator),
         operator,
       );
+  });
+
+  await t.test('select the same elements with $[] and $[name]', async () => {
+    const prng = new Prng(SEED);
+    const random = new RandomUpdates(prng);
+    const cases = Array.from({ length: UPDATES / 2 }, (): Case => {
+      const value = prng.chance(0.02) ? null : random.value();
+      return { value, update: random.selectingUpdate(value) };
+    });
+    const results = await compare([...cases, ...CHOSEN_SELECTORS]);
+    const changing = cases.filter(({ value }, i) => results[i] !== REFUSED && !isDeepStrictEqual(results[i], value));
+    const counts = [/\$\[\]/, /\$\[[ij]\]/, /\$\[\w?\][^"]*\$\[/].map(
+      (step) => changing.filter(({ update }) => step.test(JSON.stringify(update))).length,
+    );
+    assert.ok(Math.min(...counts) >= 10, counts.join());
   });
 
   await t.test('agree on malformed updates and on gaps in arrays', async () => void (await compare(CHOSEN)));

@@ -38,6 +38,45 @@ export class RandomUpdates {
     return update;
   }
 
+  /** An update whose paths select elements. Few names and filters make paths meet in the same element. */
+  selectingUpdate(value: JsonObject | null): JsonObject {
+    const random = this.#random;
+    const update: Record<string, JsonObject> = {};
+    const filters = new Map<string, JsonObject>();
+    for (let left = random.pick([1, 1, 2, 3]); left > 0; left--) {
+      const operator = random.pick(UPDATE_OPERATORS);
+      let found = this.#fittingPath(operator, value);
+      for (let tries = 0; tries < 20 && !/\d/.test(found.path); tries++) found = this.#fittingPath(operator, value);
+      let parent: Json | undefined = value;
+      const steps = found.path.split('.').map((step) => {
+        const elements = Array.isArray(parent) ? parent : [];
+        parent = typeof parent === 'object' ? (parent as JsonObject | null)?.[step] : undefined;
+        if (!POSITIONS.includes(step) || random.chance(0.1)) return step;
+        const name = random.pick(['', 'i', 'j']);
+        if (name !== '' && random.chance(0.98)) filters.set(name, this.#arrayFilter(name, elements));
+        return `$[${name}]`;
+      });
+      // Null is the lowest value in both stores, whatever the other selected elements are.
+      const operand = operator === '$min' || operator === '$max' ? null : this.#operand(operator, found.target);
+      update[operator] = { ...update[operator], [steps.join('.')]: operand };
+    }
+    if (random.chance(0.02)) filters.set('unused', this.#arrayFilter(random.pick(['i', 'k']), []));
+    return { ...update, $arrayFilters: [...filters.values()] };
+  }
+
+  #arrayFilter(name: string, elements: readonly Json[]): JsonObject {
+    const random = this.#random;
+    const clause = (): JsonObject => {
+      const element = elements.length > 0 ? random.pick(elements) : this.#any(1);
+      const member = random.chance(isObject(element) ? 0.8 : 0.2) ? random.pick(NAMES) : null;
+      const operand = (): Json => (member === null ? element : isObject(element) ? element[member] : null) ?? null;
+      return {
+        [member === null ? name : `${name}.${member}`]: random.chance(0.5) ? operand() : this.#condition(operand),
+      };
+    };
+    return random.pick([clause(), clause(), { ...clause(), ...clause() }, { $or: [clause(), clause()] }]);
+  }
+
   /** Prefers a path whose target has the type that the operator needs. */
   #fittingPath(operator: string, value: Json): { path: string; target: Json | undefined } {
     for (;;) {

@@ -9,6 +9,7 @@ import { NoBuildError } from '../../bench/runner/commit-build.ts';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.ts';
 import { checkBackup, checkData, checkState } from './check-data.ts';
 import { cutLogAcrossUpgrade } from './cut-log.ts';
+import { waitForArrayFilters } from './array-filters.ts';
 import { checkFixture, fixturesOf } from './fixtures.ts';
 import { forgetNode } from './forgotten-node.ts';
 import { mirrorAcrossBuilds, replaceStandby } from './mirrors.ts';
@@ -88,6 +89,7 @@ describe('releases', { concurrency: 4 }, () => {
   for (const old of built.filter(({ name }) => name === '0.12.0')) {
     test(`the indexes of ${old.name} are converted to order times as instants`, (t) => convertIndexesOfTimes(t, old));
     test(`a truncated log segment is damage once ${old.name} cannot return`, (t) => cutLogAcrossUpgrade(t, old));
+    test(`array filters wait until no node of ${old.name} can return`, (t) => waitForArrayFilters(t, old));
     test(`the updates of a client of ${old.name} work during an upgrade`, (t) => updateDuringUpgrade(t, old));
     test(`an update with a run id of ${old.name} changes each key once`, (t) => continueUpdateAcrossUpgrade(t, old));
   }

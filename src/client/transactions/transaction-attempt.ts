@@ -300,7 +300,8 @@ export class TransactionAttempt implements Transaction {
     checkMembers(options, CALL_OPTIONS.transactionUpdate, 'options');
     const changes = updateFields(operators, options, 'operators').patch;
     const own = this.#writableKey(key);
-    this.#update(own, { update: own, changes, ...options });
+    // The changes contain the array filters.
+    this.#update(own, { update: own, changes, ...options, arrayFilters: [] });
   }
 
   increment(key: Key, options: TransactionIncrementOptions = NO_OPTIONS): void {

@@ -46,7 +46,7 @@ export interface Transaction {
 export type TransactionPutOptions = Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>;
 export type TransactionPutRawOptions = Pick<PutRawOptions, 'ttlSeconds' | 'expiresAt' | 'contentType'>;
 export type TransactionPatchOptions = Pick<PatchOptions, 'ttlSeconds'>;
-export type TransactionUpdateOptions = Pick<UpdateOptions, 'ttlSeconds' | 'upsert'>;
+export type TransactionUpdateOptions = Pick<UpdateOptions, 'ttlSeconds' | 'upsert' | 'arrayFilters'>;
 export type TransactionIncrementOptions = Pick<IncrementOptions, 'by' | 'path' | 'ttlSeconds'>;
 export type TransactionRangeOptions = Pick<
   RangeOptions,

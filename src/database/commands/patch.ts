@@ -2,10 +2,11 @@ import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors
 import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
 import { OPEN_BRACE } from '../../encoding/codec/json-scan.ts';
 import { parsePatch } from '../../encoding/json/parse-patch.ts';
+import { selectsElements } from '../../encoding/json/update/update-path.ts';
 import { WorkBudget } from '../../encoding/json/work-budget.ts';
 import { applyChange, staleRowsOf } from './apply-change.ts';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.ts';
-import type { Patch } from './command.ts';
+import type { Patch, TxnOperation } from './command.ts';
 import { conditionFields, conditionOf } from './condition.ts';
 import { contentOf, copyValue, expiryOf, patchedContent } from './content.ts';
 import { conditionFailure } from './filter-condition.ts';
@@ -19,7 +20,7 @@ export const PATCH_FORMATS: readonly Patch['format'][] = ['merge', 'json', 'upda
 export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...ONE_KEY,
   ...REVISION_ANSWER,
-  feature: ({ format }) => (format === 'update' ? 'updates' : undefined),
+  feature: (patch) => (hasSelectors(patch) ? 'array-filters' : patch.format === 'update' ? 'updates' : undefined),
   isLong: true,
   addsData: () => true,
   rights: needsReadAndWrite,
@@ -66,6 +67,10 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
     },
   }),
 };
+
+export function hasSelectors(operation: TxnOperation | Patch): boolean {
+  return operation.kind === 'patch' && operation.format === 'update' && selectsElements(operation.patch);
+}
 
 /** `upsert: false` is rejected too, because a merge patch would create the key despite it. */
 export function upsertProblem({ format, upsert }: Pick<Patch, 'format' | 'upsert'>): CairnError | null {

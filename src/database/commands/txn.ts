@@ -12,6 +12,7 @@ import { filterProblem, isFilterCompare, MAX_FILTER_PARSING_STEPS } from './filt
 import { BY_KEY_BYTES, type Key } from './key.ts';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.ts';
 import { withSender } from './parts.ts';
+import { hasSelectors } from './patch.ts';
 import { boundsProblem, comparedRanges } from './range-compare.ts';
 import { operationSpecOf } from './txn-operation.ts';
 import { firstProblem } from './write-limits.ts';
@@ -21,6 +22,7 @@ const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN_SPEC: CommandSpec<Txn> = {
   feature(txn) {
+    if (txn.success.some(hasSelectors) || txn.failure.some(hasSelectors)) return 'array-filters';
     if (appendsOf(txn).length > 0) return 'appends';
     if (txn.success.some(isUpdate) || txn.failure.some(isUpdate)) return 'updates';
     return txn.compares.some(isFilterCompare) ? 'filter-compares' : undefined;

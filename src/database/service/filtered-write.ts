@@ -20,6 +20,7 @@ import { hasPosition } from '../../encoding/json/filter/path.ts';
 import type { JsonText } from '../../encoding/json/json-text.ts';
 import { MergePatch } from '../../encoding/json/merge-patch.ts';
 import { parsePatch, type ParsedPatch } from '../../encoding/json/parse-patch.ts';
+import { WorkBudget } from '../../encoding/json/work-budget.ts';
 import type { QueryRequest } from '../../encoding/json/query/request.ts';
 import type { SessionCall } from '../commands/command.ts';
 import { MAX_QUERY_PAGE_BYTES } from '../queries/best-items.ts';
@@ -190,14 +191,18 @@ export class FilteredWriteStep {
   }
 
   #patchFailure(text: JsonText, value: number): string | undefined {
-    if (this.#dryPatch === null) return this.#mergePatch?.typeConflict(text, value)?.message;
+    const patch = this.#dryPatch;
+    if (patch === null) return this.#mergePatch?.typeConflict(text, value)?.message;
+    const bytes = text.bytes.subarray(text.start(value), text.end(value));
+    const budget = new WorkBudget();
+    budget.allowFor(bytes.length);
     try {
-      this.#dryPatch.apply(text.bytes.subarray(text.start(value), text.end(value)), this.#context.limits.maxValueBytes);
+      budget.run(() => patch.apply(bytes, this.#context.limits.maxValueBytes));
       return undefined;
     } catch (error) {
-      const { code, message } = errorOrThrow(error);
+      const { code, message, extra } = errorOrThrow(error);
       // The leader may allow larger values than this node.
-      return code === 'too_large' ? undefined : message;
+      return code === 'too_large' && extra?.['maxSteps'] === undefined ? undefined : message;
     }
   }
 

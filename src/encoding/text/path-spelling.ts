@@ -33,6 +33,6 @@ export function spellingRemedyOf(text: string): string | null {
   const right = JSON.stringify(plain.replace(/^\./, '').slice(0, MAX_SHOWN_CHARACTERS));
   if (names.search(WILDCARD) === -1) return `Write ${right}`;
   const exceptions =
-    'For an index of the elements, add "[]" at the end. An update of one element needs its position, as in "items.0.sku"';
+    'For an index of the elements, add "[]" at the end. An update needs a position or a selector, as in "items.0.sku" or "items.$[].sku"';
   return `Write ${right}, which selects all elements. ${exceptions}`;
 }

@@ -69,11 +69,23 @@ const ACCEPTED: Record<string, () => Outcome> = {
       records(20),
       filters(1000, () => ({ n: 1, 'a.tags': 'a' })),
     ),
+  'an array filter on 20,000 records': () =>
+    outcomeOf(
+      records(20_000),
+      patchOf('update', { $inc: { 'a.$[x].id': 1 }, $arrayFilters: [{ 'x.name': 'Ann Lee' }] }),
+    ),
   'a $pull from a value of 12 MB': () => outcomeOf(records(280_000), patchOf('update', { $pull: { a: { id: 5 } } })),
 };
 
 const REJECTED: Record<string, () => Outcome> = {
   'deep paths': () => outcomeOf({}, patchOf('update', { $inc: members(1000, (i) => `m${i}${'.a'.repeat(126)}`) })),
+  'many paths in all elements': () =>
+    outcomeOf(records(5000), patchOf('update', { $unset: members(1000, (i) => `a.$[].m${i}`) })),
+  'many paths whose filter selects nothing': () =>
+    outcomeOf(
+      bits(50_000),
+      patchOf('update', { $set: members(1000, (i) => `a.$[x].m${i}`), $arrayFilters: [{ x: 2 }] }),
+    ),
   padding: () =>
     outcomeOf(
       { a: [] },

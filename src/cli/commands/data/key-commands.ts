@@ -143,6 +143,7 @@ Exit code 3 when there is no value to update.
 Examples:
   cairn update user:123 '{"$set":{"address.city":"Bern"},"$unset":{"nickname":""}}'
   cairn update room:7 '{"$addToSet":{"members":"ann"},"$inc":{"stats.joins":1}}' --upsert
+  cairn update cart:7 '{"$inc":{"items.$[line].count":1},"$arrayFilters":[{"line.sku":"tea"}]}'
   cairn update --prefix order: --filter '{"status":"open"}' '{"$inc":{"reminders":1}}' --dry-run
 
 ${FILTER_HELP}`,

@@ -6,14 +6,14 @@ import { Container, TextValue, type Draft } from '../draft.ts';
 import { canonicalText, fingerprintOf } from '../equal.ts';
 import { Matcher } from '../filter/matcher.ts';
 import type { ElementFilter } from '../filter/parse-filter.ts';
-import type { Path } from '../filter/path.ts';
 import { compareValues, kindAt } from '../filter/values.ts';
 import { JsonText } from '../json-text.ts';
 import { pointerTo, shortened } from '../pointer.ts';
 import { spend } from '../work-budget.ts';
+import type { UpdatePath } from './update-path.ts';
 
 /** One operator at one path. */
-export type Modifier = { readonly path: Path } & (
+export type Modifier = { readonly path: UpdatePath } & (
   | { readonly op: '$set' | '$setOnInsert' | '$unset' | '$inc' | '$min' | '$max'; readonly operand: TextValue }
   | { readonly op: '$push'; readonly values: readonly TextValue[]; readonly slice: number | null }
   | { readonly op: '$addToSet'; readonly values: readonly TextValue[] }

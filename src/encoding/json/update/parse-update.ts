@@ -4,12 +4,13 @@ import { errorOrThrow, invalidRequest, type CairnError } from '../../../base/err
 import { MAX_JSON_DEPTH } from '../../codec/json-scan.ts';
 import { safeIntegerOf } from '../decimal.ts';
 import { TextValue } from '../draft.ts';
+import type { FilterNode } from '../filter/filter.ts';
 import { foreignTimeOf } from '../filter/foreign-time.ts';
 import { FilterParser } from '../filter/parse-filter.ts';
-import { parsePath, type Path } from '../filter/path.ts';
 import type { JsonText } from '../json-text.ts';
 import { pointerTo, shortened } from '../pointer.ts';
 import type { Modifier } from './operators.ts';
+import { addPath, ALL_ELEMENTS, parseUpdatePath, Selector, type PathTree, type UpdatePath } from './update-path.ts';
 import { spend } from '../work-budget.ts';
 
 /** The limit for all operators of an update together. */
@@ -25,10 +26,14 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['$rename', 'Use the operation "move" of a JSON patch'],
   ['$currentDate', 'Use $set or $max with the time'],
 ]);
+/** Where the options of an update belong. */
+const ADVICE: ReadonlyMap<string, string> = new Map([
+  ['upsert', 'It is an option of the call, as in ?upsert=true'],
+  ['arrayFilters', 'Within an update, its name is $arrayFilters'],
+]);
 const ARRAY_MODIFIER = /^\$(?:each|slice|position|sort)$/;
-
-/** The steps of the paths so far. Null marks the end of a path. */
-type PathTree = Map<string, PathTree | null>;
+const ARRAY_FILTERS = '$arrayFilters';
+const SELECTOR_NAME = /^[a-z][a-zA-Z\d]*$/;
 
 /** Throws `invalid_request`. */
 export function parseUpdate(text: JsonText): Modifier[] {
@@ -43,9 +48,11 @@ export function parseUpdate(text: JsonText): Modifier[] {
 
 class UpdateParser {
   readonly #text: JsonText;
-  /** The conditions of all `$pull` operators share the limits of one filter. */
+  /** The conditions of all `$pull` operators and array filters share the limits of one filter. */
   readonly #filters: FilterParser;
   readonly #paths: PathTree = new Map();
+  readonly #selectors = new Map<string, Selector>();
+  readonly #unusedNames = new Set<string>();
 
   constructor(text: JsonText) {
     this.#text = text;
@@ -56,7 +63,10 @@ class UpdateParser {
     const text = this.#text;
     if (!text.isObject(0) || text.next(0) === 1) throw this.#unexpected(0, '', 'operators, such as {"$inc":{"n":1}}');
     const modifiers: Modifier[] = [];
-    for (const member of text.children(0)) {
+    const members = text.children(0);
+    for (const member of members) if (text.isAscii(member, ARRAY_FILTERS)) this.#addSelectors(member + 1);
+    for (const member of members) {
+      if (text.isAscii(member, ARRAY_FILTERS)) continue;
       const op = operatorOf(text.string(member));
       if (!text.isObject(member + 1)) throw this.#unexpected(member + 1, `/${op}`, 'an object of paths');
       for (const name of text.children(member + 1)) {
@@ -66,20 +76,51 @@ class UpdateParser {
         modifiers.push(this.#modifier(op, this.#path(path, where), name + 1, where));
       }
     }
-    return modifiers;
+    const [unused] = this.#unusedNames;
+    if (unused === undefined) return modifiers;
+    throw refusal(
+      `/${ARRAY_FILTERS}`,
+      `no path has the step $[${shortened(unused)}]. Add it to a path, or remove its filter`,
+    );
   }
 
-  #path(name: string, where: string): Path {
+  #addSelectors(list: number): void {
+    const text = this.#text;
+    if (!text.isArray(list)) throw this.#unexpected(list, `/${ARRAY_FILTERS}`, 'an array of filters');
+    for (const [i, value] of text.children(list).entries()) {
+      const where = `/${ARRAY_FILTERS}/${i}`;
+      const names = new Set<string>();
+      const filter = withoutFirstSteps(this.#filters.filter(value, where), names);
+      const [name = ''] = names;
+      if (names.size !== 1 || !SELECTOR_NAME.test(name)) {
+        const rule = 'paths that all begin with one name of letters and digits, whose first letter is lower case';
+        throw this.#unexpected(value, where, `${rule}, as in {"line.sku":"tea"}`);
+      }
+      if (this.#selectors.has(name)) throw refusal(where, `$[${shortened(name)}] has two filters. Join them into one`);
+      this.#selectors.set(name, new Selector(name, filter));
+      this.#unusedNames.add(name);
+    }
+  }
+
+  #selector(name: string, where: string): Selector {
+    this.#unusedNames.delete(name);
+    const selector = name === '' ? ALL_ELEMENTS : this.#selectors.get(name);
+    if (selector !== undefined) return selector;
+    const remedy = `Pass one such as {"line.sku":"tea"} for $[line], in the option arrayFilters or the member ${ARRAY_FILTERS}`;
+    throw refusal(where, `$[${shortened(name)}] has no array filter. ${remedy}`);
+  }
+
+  #path(name: string, where: string): UpdatePath {
     // In a filter this path is the whole value, which an empty variable must not replace.
     if (name === '') throw refusal(where, 'the path is empty. To replace the whole value, use a put');
-    const path = parsePath(name, where);
-    if (!addPath(this.#paths, path)) {
+    const path = parseUpdatePath(name, where, (selector) => this.#selector(selector, where));
+    if (!addPath(this.#paths, path.steps)) {
       throw refusal(where, 'the update already changes this path, a parent of it or a part of it');
     }
     return path;
   }
 
-  #modifier(op: Operator, path: Path, value: number, where: string): Modifier {
+  #modifier(op: Operator, path: UpdatePath, value: number, where: string): Modifier {
     const text = this.#text;
     const operand = new TextValue(text, value);
     switch (op) {
@@ -109,7 +150,12 @@ class UpdateParser {
   }
 
   /** Reads one value, or `$each` with its modifiers. */
-  #additions(op: Operator, path: Path, value: number, where: string): { values: TextValue[]; slice: number | null } {
+  #additions(
+    op: Operator,
+    path: UpdatePath,
+    value: number,
+    where: string,
+  ): { values: TextValue[]; slice: number | null } {
     const text = this.#text;
     const names = text.isObject(value) ? [...text.children(value)] : [];
     if (!names.some((name) => ARRAY_MODIFIER.test(text.string(name)))) {
@@ -149,32 +195,21 @@ function operatorOf(name: string): Operator {
   if (op !== undefined) return op;
   const found = JSON.stringify(shortened(name));
   if (!name.startsWith('$')) {
-    const advice =
-      name === 'upsert'
-        ? 'It is an option of the call, as in ?upsert=true'
-        : 'The operator comes before the path, as in {"$set":{"a":1},"$inc":{"n":1}}';
+    const advice = ADVICE.get(name) ?? 'The operator comes before the path, as in {"$set":{"a":1},"$inc":{"n":1}}';
     throw refusal('', `expected only operators, found the member ${found}. ${advice}`);
   }
   const remedy = REMEDIES.get(name) ?? 'Names are case-sensitive, and Cairn has no other operators';
   throw refusal('', `expected one of ${OPERATORS.join(', ')}, found ${found}. ${remedy}`);
 }
 
-/** Returns false if the path equals an earlier path, or if one of the two leads into the other. */
-function addPath(paths: PathTree, { steps }: Path): boolean {
-  spend(24 * (steps.length - 1));
-  let tree = paths;
-  const names = steps.map(String);
-  for (const name of names.slice(0, -1)) {
-    const child = tree.get(name);
-    if (child === null) return false;
-    const next: PathTree = child ?? new Map();
-    tree.set(name, next);
-    tree = next;
-  }
-  const last = names.at(-1)!;
-  if (tree.has(last)) return false;
-  tree.set(last, null);
-  return true;
+/** Makes the paths of an array filter begin at the element, and collects the names that they began with. */
+function withoutFirstSteps(filter: FilterNode, names: Set<string>): FilterNode {
+  if ('children' in filter)
+    return { ...filter, children: filter.children.map((each) => withoutFirstSteps(each, names)) };
+  if (filter.op === '$not') return { ...filter, child: withoutFirstSteps(filter.child, names) };
+  const [name = '', ...steps] = filter.path.steps;
+  names.add(String(name));
+  return { ...filter, path: { ...filter.path, steps } };
 }
 
 function refusal(where: string, problem: string): CairnError {

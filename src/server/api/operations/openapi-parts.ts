@@ -15,7 +15,9 @@ export const jsonPatch: Schema = { $ref: '#/components/schemas/JsonPatch' };
 export const anyPatch: Schema = { oneOf: [mergePatch, jsonPatch] };
 export const update: Schema = {
   type: 'object',
-  description: 'an update with the operators of MongoDB, such as {"$inc":{"n":1}}',
+  description:
+    'an update with the operators of MongoDB, such as {"$inc":{"n":1}}. ' +
+    'The member $arrayFilters lists a filter for each $[name] in its paths',
 };
 export const UPSERT = 'the update creates the key if it is absent';
 /** A body of any content type. Without this schema, a generated client loses the type of the JSON alternative too. */

@@ -21,6 +21,15 @@ test('the text of untouched members and elements stays as it is', () => {
   );
 });
 
+test('selectors keep the text of other elements, and exist only in dotted paths', () => {
+  assertResults([
+    ['{"l":[ 1.0, 2,\n3e0 ]}', '{"$arrayFilters":[{"n":2}],"$inc":{"l.$[n]":5}}', '{"l":[ 1.0, 7,\n3e0 ]}'],
+    ['[{"a":1},{"a":2}]', '{"$set":{"$[x].b":0},"$arrayFilters":[{"/x/a":2}]}', '[{"a":1},{"a":2,"b":0}]'],
+    ['[1,2]', '{"$inc":{"$[]":1}}', '[2,3]'],
+    ['{"l":{}}', '{"$set":{"/l/$[x]":1}}', '{"l":{"$[x]":1}}'],
+  ]);
+});
+
 test('$inc is exact for 64-bit integers, and adds decimals as doubles', () => {
   assertResults([
     ['{"n":9223372036854775806}', '{"$inc":{"n":1}}', '{"n":9223372036854775807}'],
@@ -89,7 +98,13 @@ test('a malformed update is refused with the name of its mistake', () => {
     ['{"$set":{"a":1},"b":2}', /only operators, found the member "b"/],
     ['{"$set":{"a":1},"$inc":{"a.b":1}}', /already changes this path/],
     ['{"$set":{"l.0":1,"$.l[0]":2}}', /already changes this path/],
-    ['{"$set":{"l.$.a":1}}', /update of one element needs its position/],
+    ['{"$set":{"l.$.a":1}}', /Write \$\[name\]/],
+    ['{"$set":{"l.$[x].a":1}}', /\$\[x\] has no array filter/],
+    ['{"$set":{"l.$[]":1},"$arrayFilters":[{"x":1}]}', /no path has the step \$\[x\]/],
+    ['{"$set":{"l.$[x]":1},"$arrayFilters":{"x":1}}', /an array of filters/],
+    ['{"$set":{"l.$[x]":1},"$arrayFilters":[{"x":1},{"x":2}]}', /two filters/],
+    ['{"$set":{"l.$[x]":1},"$arrayFilters":[{"x.a":1,"b":2}]}', /begin with one name/],
+    ['{"$set":{"l.$[]":1},"arrayFilters":[]}', /its name is \$arrayFilters/],
     ['{"$set":{"":1}}', /the path is empty/],
     ['{"$inc":{"n":"1"}}', /expected a number/],
     ['{"$push":{"l":{"$slice":1}}}', /\$slice needs \$each/],
