@@ -24,7 +24,7 @@ import {
   expiryFields,
   givenBytes,
   isUpdate,
-  listOf,
+  keyListOf,
   namedItem,
   parsed,
   parsedEntry,
@@ -57,6 +57,7 @@ import type {
   GetOptions,
   IncrementOptions,
   Key,
+  KeyList,
   ListOptions,
   LockOptions,
   PatchOptions,
@@ -96,6 +97,7 @@ import { versionOfKey } from './pending-writes.ts';
 import { deleteRange } from './range-deletion.ts';
 import { boundsOf, listEntries, pagesOf, rangeItems, uncheckedRangeItems } from './range.ts';
 import type {
+  AcquiredLock,
   Appended,
   BatchSuccess,
   Entry,
@@ -215,23 +217,23 @@ export class BinaryClient {
 
   /** With `fields` the values have only the listed members. */
   getMany<T = unknown>(
-    keys: readonly Key[],
+    keys: KeyList,
     options: GetOptions & Required<FieldsOptions>,
   ): Promise<(Entry<Projected<T>> | null)[]>;
   /** Reads many keys from one snapshot. The entries are in the order of `keys`, with null for a missing key. */
-  getMany<T = unknown>(keys: readonly Key[], options?: GetOptions): Promise<(Entry<T> | null)[]>;
-  async getMany<T>(keys: readonly Key[], options: GetOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
+  getMany<T = unknown>(keys: KeyList, options?: GetOptions): Promise<(Entry<T> | null)[]>;
+  async getMany<T>(keys: KeyList, options: GetOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
     return (await this.#getMany(keys, options)).map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
 
   /** Works like `getMany`, but returns the stored bytes. */
-  async getManyRaw(keys: readonly Key[], options: GetOptions = NO_OPTIONS): Promise<(RawEntry | null)[]> {
+  async getManyRaw(keys: KeyList, options: GetOptions = NO_OPTIONS): Promise<(RawEntry | null)[]> {
     return [...(await this.#getMany(keys, options))];
   }
 
-  async #getMany(keys: readonly Key[], options: GetOptions): Promise<ReadEntries['entries']> {
+  async #getMany(keys: KeyList, options: GetOptions): Promise<ReadEntries['entries']> {
     checkOptions(options, CALL_OPTIONS.read);
-    const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`));
+    const keyBytes = keyListOf(keys);
     const onStaleness = this.#calls.consistency.fieldsOf(options) === LINEARIZABLE_FIELDS ? null : options.onStaleness;
     const { entries, stalenessMs } = await this.#readMany(keyBytes, options);
     onStaleness?.call(options, stalenessMs);
@@ -764,7 +766,7 @@ export class BinaryClient {
   /** With `keysOnly` no event has a value. */
   watch<T = unknown>(options: WatchOptions): AsyncGenerator<WatchEvent<T>, void, undefined>;
   watch<T>(options: WatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined> {
-    return mapItems(this.watchRaw(options), parsedEvent<T>);
+    return this.#watch(options, parsedEvent<T>);
   }
 
   /** Works like `watch`, but yields the stored bytes. */
@@ -772,9 +774,24 @@ export class BinaryClient {
   /** Works like `watch`, but yields the stored bytes. */
   watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined>;
   watchRaw(options: Partial<FilteredWatchOptions>): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
-    return iterate(() => watchOf(this.#calls, options, this.#calls.consistency.fieldsOf(NO_OPTIONS)));
+    return this.#watch(options, (event) => event);
   }
 
+  #watch<Event>(
+    options: Partial<FilteredWatchOptions>,
+    map: (event: RawFilteredWatchEvent) => Event,
+  ): AsyncGenerator<Event, void, undefined> {
+    return iterate(() => watchOf(this.#calls, options, this.#calls.consistency.fieldsOf(NO_OPTIONS), map));
+  }
+
+  /**
+   * Acquires a distributed lock, and renews it until its `await using` block ends, or until `release`. Stop your work
+   * when `lock.signal` aborts.
+   *
+   * @example
+   * await using lock = await cairn.lock('report', { waitSeconds: 30 });
+   */
+  lock(name: string, options?: LockOptions): Promise<AcquiredLock>;
   /**
    * Acquires a distributed lock, runs `work`, and resolves with its result. The lock is released when `work` returns or
    * throws. At most one caller holds the lock, and waiting callers get it in order of arrival. `work` must stop when
@@ -784,10 +801,14 @@ export class BinaryClient {
    * @example
    * await cairn.lock('report', { waitSeconds: 30 }, ({ signal }) => buildReport(signal));
    */
-  async lock<T>(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<T> | T): Promise<T> {
+  lock<T>(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<T> | T): Promise<T>;
+  async lock(name: string, options: LockOptions = NO_OPTIONS, ...rest: [work?: unknown]): Promise<unknown> {
     checkMembers(options, CALL_OPTIONS.lock, 'options');
+    // A function that is undefined by mistake must not leave a lock that nobody releases.
+    if (rest.length === 0) return this.#locks.take(name, options);
+    const [work] = rest;
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
-    return this.#locks.run(name, options, work);
+    return this.#locks.run(name, options, work as (lock: HeldLock) => unknown);
   }
 
   /**
@@ -837,14 +858,9 @@ export class BinaryClient {
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
       },
-      watch: (options) => this.#watchForLock(options),
+      // Without a filter there is no event `leave`.
+      watch: (options) => watchOf(this.#calls, options, LINEARIZABLE_FIELDS, (raw) => parsedEvent(raw) as WatchEvent),
     };
-  }
-
-  async *#watchForLock(options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
-    // Without a filter there is no event `leave`.
-    for await (const event of watchOf(this.#calls, options, LINEARIZABLE_FIELDS))
-      yield parsedEvent(event) as WatchEvent;
   }
 
   /**
@@ -891,6 +907,11 @@ export class BinaryClient {
     this.#disconnected ??= this.#calls.close(() => this.#locks.close(closedError()));
     await this.#disconnected;
     this.#locks.stopRenewals();
+  }
+
+  /** Closes the client at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #put(key: Uint8Array, value: Uint8Array, contentType: string, options: PutOptions): Promise<{ revision: number }> {

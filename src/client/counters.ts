@@ -1,8 +1,7 @@
-import { errorOrThrow } from '../base/errors.ts';
-import { parsePath, type Path } from '../encoding/json/filter/path.ts';
 import type { Calls } from './calls.ts';
 import { checkMembers, CALL_OPTIONS } from './check-options.ts';
-import { invalid, withNameOf } from './errors.ts';
+import { counterPointer } from './counter-path.ts';
+import { withNameOf } from './errors.ts';
 import { binaryOf, BYTES_TYPE, bytesOf, expiryFields } from './fields.ts';
 import { found } from './found.ts';
 import { jsonBytes } from './json-value.ts';
@@ -13,7 +12,12 @@ import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.ts';
 export async function increment(calls: Calls, key: Key, options: IncrementOptions): Promise<number> {
   const keyBytes = bytesOf(key, 'key');
   checkMembers(options, CALL_OPTIONS.increment, 'options');
-  const request = incrementRequest(keyBytes, counterPointer(options.path), options.by ?? 1, options.ttlSeconds);
+  const request = incrementRequest(
+    keyBytes,
+    counterPointer(options.path, 'options.path'),
+    options.by ?? 1,
+    options.ttlSeconds,
+  );
   try {
     return parsedAnswer(await sendTxn(calls, txnRequestFields(request), options)).results[0]!.value as number;
   } catch (error) {
@@ -40,21 +44,4 @@ export function incrementRequest(key: Uint8Array, pointer: string, by: number, t
   const add = { increment: key, path: pointer, by, createParents: true };
   if (ttlSeconds === undefined) return { success: [add] };
   return { compare: [{ key, exists: true }], success: [add], failure: [add, { touch: key, ttlSeconds }] };
-}
-
-/** The JSON pointer for the option `path`. */
-export function counterPointer(path = ''): string {
-  const { steps, canonical } = counterPath(path);
-  if (steps.every((step) => typeof step === 'string')) return canonical;
-  // In a pointer, the position of a missing array would silently become the name of a new member.
-  const expected = 'a path such as "stats.views" or "scores.0"';
-  throw invalid('invalid_request', `options.path: expected ${expected}, found ${found(path)}`);
-}
-
-function counterPath(text: string): Path {
-  try {
-    return parsePath(text, '');
-  } catch (error) {
-    throw invalid('invalid_request', `options.path: ${errorOrThrow(error).message}`);
-  }
 }

@@ -11,7 +11,16 @@ import { filterText, updateText } from './filter-text.ts';
 import { found } from './found.ts';
 import { jsonBytes, parseJson } from './json-value.ts';
 import { keyedResult } from './keyed-result.ts';
-import type { BatchOperation, Instant, Key, PatchOptions, PutOptions, UpdateOptions, WriteOptions } from './options.ts';
+import type {
+  BatchOperation,
+  Instant,
+  Key,
+  KeyList,
+  PatchOptions,
+  PutOptions,
+  UpdateOptions,
+  WriteOptions,
+} from './options.ts';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.ts';
 
 // Converts the arguments of calls to fields of protocol messages, and the fields of responses to results. A request is
@@ -40,6 +49,13 @@ export function listOf<T>(list: readonly T[], where: string): T[] {
   if (!Array.isArray(list)) throw new TypeError(`${where}: expected an array, found ${found(list)}`);
   // Turns holes into undefined, because `map` skips holes.
   return Array.from(list);
+}
+
+/** A key is iterable too, and would silently become a list of its characters. */
+export function keyListOf(keys: KeyList): Uint8Array[] {
+  const isList = typeof keys === 'object' && keys !== null && Symbol.iterator in keys && !ArrayBuffer.isView(keys);
+  if (!isList) throw new TypeError(`keys: expected an array or another iterable of keys, found ${found(keys)}`);
+  return Array.from(keys, (key, i) => bytesOf(key, `keys[${i}]`));
 }
 
 /** A copy of the key, in UTF-8 if it is text. Throws for text with half of a surrogate pair, which UTF-8 can't hold. */

@@ -82,6 +82,7 @@ function reloaded(last: PemTexts, reload: () => TlsFiles): PemTexts {
 }
 
 export type {
+  AcquiredLock,
   Appended,
   BatchResult,
   BatchSuccess,
@@ -155,6 +156,7 @@ export type {
   GetOptions,
   IncrementOptions,
   Key,
+  KeyList,
   ListOptions,
   LockOptions,
   PatchOptions,

@@ -4,6 +4,9 @@ import type { Patch, UpdateOperators } from './update-types.ts';
 /** A key, as text or bytes. Text is stored as UTF-8. */
 export type Key = string | Uint8Array;
 
+/** An array, a set or another iterable of keys. `object` rules out a string. */
+export type KeyList = Iterable<Key> & object;
+
 /** An authentication token, or a function that returns the token for each new connection. */
 export type Token = string | (() => string | Promise<string>);
 
@@ -348,7 +351,7 @@ export type TxnOperation =
       ({ readonly value: unknown } | { readonly bytes: Uint8Array; readonly contentType?: string }))
   /** Sets a new time to live, as `touch` of the client does. */
   | { readonly touch: Key; readonly ttlSeconds: number }
-  /** Adds to an integer. `path` is a JSON pointer. A missing parent is an error without `createParents`. */
+  /** Adds to an integer. `path` is `stats.views` or a JSON pointer. A missing parent needs `createParents`. */
   | {
       readonly increment: Key;
       readonly path?: string;

@@ -157,6 +157,12 @@ export interface HeldLock {
   readonly key: string;
 }
 
+/** A lock that its holder releases, at the end of an `await using` block or with `release`. */
+export interface AcquiredLock extends HeldLock, AsyncDisposable {
+  /** If no node is reachable, the promise still resolves, and the lock is free after its ttl. */
+  release(): Promise<void>;
+}
+
 /** The leader of an election. */
 export interface Leader<T> {
   /** The value that the leader passed to `elect`. */

@@ -10,6 +10,7 @@ import type { ConsistencyFields } from './consistency.ts';
 import { atCaller, DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.ts';
 import { NO_BYTES, parsed, rangeItem, rawEntry, bytesOf } from './fields.ts';
 import { filterText } from './filter-text.ts';
+import { interruptible } from './iteration.ts';
 import { keyedResult } from './keyed-result.ts';
 import type { WatchOptions } from './options.ts';
 import { checkNodeProjects, wireFieldsOf, type WireFields } from './projected-fields.ts';
@@ -57,11 +58,12 @@ const SILENCE_MS = 5000;
 const TYPES: readonly RawFilteredWatchEvent['type'][] = ['put', 'delete', 'expire', 'leave', 'state'];
 
 /** Reads the options at once, and may throw. */
-export function watchOf(
+export function watchOf<Event>(
   calls: Calls,
   options: Partial<FilteredWatchOptions>,
   consistency: ConsistencyFields,
-): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
+  map: (event: RawFilteredWatchEvent) => Event,
+): AsyncGenerator<Event, void, undefined> {
   checkMembers(options, CALL_OPTIONS.watch, 'options');
   const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
   if (since > 0 && initial)
@@ -85,7 +87,8 @@ export function watchOf(
     onOutage: options.onOutage,
     ...wireFieldsOf(options),
   };
-  return requestEvents(request, calls.limitsOf(options), calls);
+  const limits = calls.limitsOf(options);
+  return interruptible(limits.signal, (signal) => requestEvents(request, { ...limits, signal }, calls), map);
 }
 
 async function* requestEvents(

@@ -174,3 +174,18 @@ test('a path with half of a surrogate pair is refused, so that it names no other
   assert.match(await response.text(), /half of a surrogate pair/);
   assert.equal(await cairn.get('half'), null);
 });
+
+test('an increment in a txn takes the paths that increment takes', async (t) => {
+  const cairn = node.client(t);
+  const first = { stats: { views: 0, 'a.b': 0, 'a,b': 0, 'c[]': 0 }, scores: [0] };
+  for (const path of ['stats.views', '/stats/a.b', '/stats/a,b', '/stats/c[]', 'scores.0', '$.stats["a.b"]']) {
+    await cairn.batch(['paths:call', 'paths:txn'].map((put) => ({ put, value: first })));
+    await cairn.increment('paths:call', { path });
+    await cairn.txn({ success: [{ increment: 'paths:txn', path }] });
+    const [call, txn] = await cairn.getMany(['paths:call', 'paths:txn']);
+    assert.deepEqual(txn!.value, call!.value);
+    assert.notDeepEqual(txn!.value, first);
+  }
+  const refusal = { code: 'invalid_request', message: /^success\[0\]\.path: / };
+  await assert.rejects(cairn.txn({ success: [{ increment: 'paths:txn', path: 'stats..views' }] }), refusal);
+});

@@ -2,7 +2,7 @@ import type { BinaryClient } from '../../src/client/client.ts';
 import type { CallOptions } from '../../src/client/options.ts';
 import type { Transaction } from '../../src/client/transactions/transaction.ts';
 
-type Method = keyof BinaryClient;
+type Method = keyof BinaryClient & string;
 type Calls = { readonly [Name in Method]?: Parameters<BinaryClient[Name]> };
 
 const bytes = (text: string): Buffer => Buffer.from(text);

@@ -183,7 +183,7 @@ const NO_TXN_OPERATIONS = {
   'increment by text': { increment: 'a', by: '1' },
   'touch without a ttl': { touch: 'a' },
   'increment with a ttl of 0': { increment: 'a', ttlSeconds: 0 },
-  'increment, no pointer': { increment: 'a', path: 'n' },
+  'increment, no path': { increment: 'a', path: 'n..' },
 };
 
 function deepArray(levels: number): unknown {

@@ -6,8 +6,9 @@
 import { hostname } from 'node:os';
 import { allowManyListeners } from '../abort-listeners.ts';
 import type { ClientPorts } from '../client-ports.ts';
+import { interruptible } from '../iteration.ts';
 import type { CallOptions, LockOptions } from '../options.ts';
-import type { HeldLock, Leader } from '../results.ts';
+import type { AcquiredLock, HeldLock, Leader } from '../results.ts';
 import { Contender } from './contender.ts';
 import { RenewedLock } from './renewed-lock.ts';
 import type { LockCalls, LockRequest, StoredHolder } from './lock-calls.ts';
@@ -68,7 +69,23 @@ export class Locks {
     }
   }
 
-  async *elect(name: string, value: unknown, options: LockOptions): AsyncGenerator<HeldLock, void, undefined> {
+  async take(name: string, options: LockOptions): Promise<AcquiredLock> {
+    const held = await this.#acquire(new LockKeys(name), options);
+    let released: Promise<void> | undefined;
+    const release = (): Promise<void> => (released ??= this.#release(held));
+    return { key: held.key, token: held.token, signal: held.signal, release, [Symbol.asyncDispose]: release };
+  }
+
+  elect(name: string, value: unknown, options: LockOptions): AsyncGenerator<HeldLock, void, undefined> {
+    const open = (stop: AbortSignal): AsyncIterable<HeldLock> => {
+      // The caller's signal must also reach a leader, which does not wait.
+      const signal = options.signal === undefined ? stop : AbortSignal.any([stop, options.signal]);
+      return this.#terms(name, value, { ...options, signal });
+    };
+    return interruptible(undefined, open, (held) => held);
+  }
+
+  async *#terms(name: string, value: unknown, options: LockOptions): AsyncGenerator<HeldLock, void, undefined> {
     const keys = new LockKeys(name);
     for (;;) {
       const held = await this.#acquire(keys, options, value);
@@ -121,7 +138,15 @@ export class Locks {
     return found && renewed ? { value: valueOf<T>(found.value), token: found.revision } : null;
   }
 
-  async *leaders<T>(name: string, options: CallOptions): AsyncGenerator<Leader<T> | null, void, undefined> {
+  leaders<T>(name: string, options: CallOptions): AsyncGenerator<Leader<T> | null, void, undefined> {
+    return interruptible(
+      options.signal,
+      (signal) => this.#leaders<T>(name, { ...options, signal }),
+      (leader) => leader,
+    );
+  }
+
+  async *#leaders<T>(name: string, options: CallOptions): AsyncGenerator<Leader<T> | null, void, undefined> {
     const { lock, renewal } = new LockKeys(name);
     let leader: Leader<T> | null = null;
     let isRenewed = false;

@@ -8,7 +8,7 @@ import { sleep } from '../../ports/backoff.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { updatedEntry, withTtl, type BufferedUpdate } from './buffered-updates.ts';
 import { CALL_OPTIONS, checkedCopy, checkMembers } from '../check-options.ts';
-import { counterPointer } from '../counters.ts';
+import { counterPointer } from '../counter-path.ts';
 import { ClientError, clientError, ConflictError, HistoryGoneError, InvalidRequestError } from '../errors.ts';
 import {
   BYTES_TYPE,
@@ -16,7 +16,7 @@ import {
   binaryOf,
   bytesOf,
   givenBytes,
-  listOf,
+  keyListOf,
   namedItem,
   parsed,
   epochMsOf,
@@ -24,7 +24,15 @@ import {
   updateFields,
 } from '../fields.ts';
 import { jsonBytes } from '../json-value.ts';
-import type { FieldsOptions, BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from '../options.ts';
+import type {
+  FieldsOptions,
+  BatchOperation,
+  CallOptions,
+  Key,
+  KeyList,
+  RangeOptions,
+  ReadOptions,
+} from '../options.ts';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from '../results.ts';
 import { TransactionRange, type OwnWrite } from './transaction-range.ts';
 import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.ts';
@@ -223,9 +231,9 @@ export class TransactionAttempt implements Transaction {
     return (await this.#find([bytesOf(key, 'key')]))[0] ?? null;
   }
 
-  async getMany<T>(keys: readonly Key[], options?: FieldsOptions): Promise<(Entry<T> | null)[]> {
+  async getMany<T>(keys: KeyList, options?: FieldsOptions): Promise<(Entry<T> | null)[]> {
     refuseFields(options);
-    const found = await this.#find(listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`)));
+    const found = await this.#find(keyListOf(keys));
     return found.map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
 
@@ -310,7 +318,7 @@ export class TransactionAttempt implements Transaction {
     this.#update(own, {
       increment: own,
       ...options,
-      path: counterPointer(options.path),
+      path: counterPointer(options.path, 'options.path'),
       by: options.by ?? 1,
       createParents: true,
     });

@@ -1,6 +1,7 @@
 import type {
   IncrementOptions,
   Key,
+  KeyList,
   PatchOptions,
   PutOptions,
   PutRawOptions,
@@ -24,7 +25,7 @@ export interface Transaction {
   /** Works like `get`, but returns the stored bytes. */
   getRaw(key: Key): Promise<RawEntry | null>;
   /** Reads many keys with one request. */
-  getMany<T = unknown>(keys: readonly Key[]): Promise<(Entry<T> | null)[]>;
+  getMany<T = unknown>(keys: KeyList): Promise<(Entry<T> | null)[]>;
   /**
    * Works like `range` of the client, and includes the writes that were made before this call. The function runs again
    * if a key is added, changed, deleted or expires in the part of the range that the function has seen.

@@ -10,6 +10,7 @@ import { longListProblem } from '../../base/txn-lengths.ts';
 import type { Calls } from '../calls.ts';
 import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from '../check-options.ts';
 import type { Channels } from '../connection/pool.ts';
+import { counterPointer } from '../counter-path.ts';
 import { ClientError, clientError } from '../errors.ts';
 import {
   batchFields,
@@ -182,10 +183,10 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
     }
     if ('increment' in operation) {
       checkMembers(operation, OPERATIONS.increment, where);
-      const { increment, path = '', by = 1, createParents, ttlSeconds } = operation;
+      const { increment, path, by = 1, createParents, ttlSeconds } = operation;
       const fields = {
         key: bytesOf(increment, `${where}.increment`),
-        path,
+        path: counterPointer(path, `${where}.path`),
         by,
         ...(createParents && { createParents }),
       };
