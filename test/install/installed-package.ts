@@ -110,6 +110,7 @@ async function checkEntries(folder: string): Promise<void> {
       '/client': 'client/index',
       '/keyv': 'client/keyv',
       '/unstorage': 'client/unstorage',
+      '/testing': 'testing/index',
       '/plugin': 'plugins/runtime/index',
     };
     for (const [entry, name] of Object.entries(modules)) {

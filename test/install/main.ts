@@ -15,6 +15,7 @@ import { runKeyvSuite } from './keyv-suite.ts';
 import { startLockedRegistry } from './locked-registry.ts';
 import { checkWithPnpm } from './pnpm.ts';
 import { commitSnapshot, hasGit } from './snapshot.ts';
+import { checkTestRunners } from './test-runners.ts';
 import { checkDownload, withoutGitHub } from './uws-download.ts';
 
 /** It ends an npm that hangs. */
@@ -70,6 +71,7 @@ describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`
       );
     });
     await t.test('a cluster that pnpm has installed works', (t) => checkWithPnpm(t, tarball, env));
+    await t.test('parallel test files of three runners start their own nodes', (t) => checkTestRunners(t, folder));
     await t.test('a plugin in TypeScript compiles and runs', (t) => checkTypedPlugin(t, command, folder));
     await t.test('the project is told how to get the ONNX runtime', (t) =>
       checkModels(t, command, 'in a project', { cwd: folder, env }),

@@ -39,7 +39,7 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 /** The layers that may use the client. The layers of a node may not. */
-const CLIENT_USERS: ReadonlySet<string> = new Set(['cli', 'plugins/models', 'plugins/runtime']);
+const CLIENT_USERS: ReadonlySet<string> = new Set(['cli', 'testing', 'plugins/models', 'plugins/runtime']);
 /** A mirror connects to the client port of its source, so it shares the client's connection, and nothing else. */
 const CLIENT_CONNECTION = /^src\/client\/connection\/(?:channel|first-channel|learned-channel)\.ts$/;
 
@@ -50,7 +50,7 @@ const BROWSER_CODE = /^src\/(?:console|client\/management|encoding\/(?:import|te
 const PLATFORM_IMPORTERS = [
   /^src\/main\.ts$/,
   /^src\/client\/(?:index|keyv)\.ts$/,
-  /^src\/cli\//,
+  /^src\/(?:cli|testing)\//,
   /^src\/server\/config\/config-file\.ts$/,
   /^src\/platform\//,
   /^workers\//,
@@ -129,6 +129,7 @@ const ENTRIES = [
   /^src\/cli\/cairn\.ts$/,
   /^src\/client\/(?:index|keyv|unstorage)\.ts$/,
   /^src\/plugins\/[^/]+\/index\.ts$/,
+  /^src\/testing\/(?:index|throwaway-node)\.ts$/,
   /^workers\/[^/]+\.ts$/,
   /^src\/console\/main\.tsx$/,
 ];
@@ -191,7 +192,7 @@ const BANNED_MODULES = (
 /** The few places below platform/ that meet the system themselves, and what they may use. */
 const ALLOWED: readonly { readonly files: RegExp; readonly modules: readonly string[] | 'all' }[] = [
   { files: /^src\/platform\//, modules: 'all' },
-  { files: /^src\/cli\//, modules: 'all' },
+  { files: /^src\/(?:cli|testing)\//, modules: 'all' },
   { files: /^src\/main\.ts$/, modules: 'all' },
   // Like a user's plugin, they get no ports. Each has a test of its imports.
   { files: /^src\/plugins\/models\//, modules: 'all' },

@@ -10,7 +10,7 @@ import { projectRoot, readSourceTree } from './source-tree.ts';
 const SYNCHRONOUS_CALL =
   /\b(?!(?:gunzip|gzip|hkdf|randomFill|compress|uncompress)Sync)[a-z]\w*Sync\(|\b(?:readSystemFile|readUserBytes|readTextFile|syncIfPossible|descriptorLimit|readCheckedJson|replaceCheckedJson|replaceKeptJson|writeIdentity)\(|\.blocking\b/;
 /** These programs are not a running node. */
-const OTHER_PROGRAMS = /^src\/(?:cli|console|plugins\/(?:models|runtime)|server\/(?:salvage|node\/format-1))\//;
+const OTHER_PROGRAMS = /^src\/(?:cli|testing|console|plugins\/(?:models|runtime)|server\/(?:salvage|node\/format-1))\//;
 
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'they define the calls': [

@@ -1,4 +1,5 @@
 import type { Logger } from '../../../../base/logger.ts';
+import type { StartMessage } from '../../../../platform/process/parent-channel.ts';
 import { addressText } from '../../../../replication/cluster/members/members.ts';
 import { defaultSizes, neededBytes, type Machine } from '../../../../server/config/default-sizes.ts';
 import type { Config } from '../../../../server/config/options.ts';
@@ -16,6 +17,8 @@ export interface AnnounceOptions {
   readonly logger: Logger;
   /** The log goes to a terminal, so it is written for people. */
   readonly isTerminal: boolean;
+  /** Gets both events whatever the log level is. A node with a parent has no terminal. */
+  readonly tellParent?: (message: StartMessage) => void;
 }
 
 /**
@@ -23,7 +26,7 @@ export interface AnnounceOptions {
  * ready at once; a node of a new cluster first has to reach the others, and a mirror has to copy
  * its source. Returns a function that ends the wait.
  */
-export function announce({ config, node, logger, isTerminal }: AnnounceOptions): () => void {
+export function announce({ config, node, logger, isTerminal, tellParent }: AnnounceOptions): () => void {
   const isReady = (): boolean => node.isReady;
   if (isTerminal) {
     if (!isReady()) logger.info({}, waitingText(config, node));
@@ -48,8 +51,12 @@ export function announce({ config, node, logger, isTerminal }: AnnounceOptions):
     version,
     httpLibrary,
   };
-  logger.info(fields, 'listening');
-  return when(isReady, () => logger.info(fields, 'ready'));
+  const tell = (event: StartMessage['event']): void => {
+    logger.info(fields, event);
+    tellParent?.({ ...fields, event });
+  };
+  tell('listening');
+  return when(isReady, () => tell('ready'));
 }
 
 /** Calls back once, as soon as `holds` returns true. Returns a function that ends the wait. */

@@ -1,26 +1,20 @@
 import { setTimeout as after } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { shellWord } from '../../../../encoding/text/shell-word.ts';
 import type { ClusterStatus } from '../../../../base/cluster-json.ts';
+import { packageFile } from '../../../../base/package-file.ts';
+import { NodeProcess, SMALL_NODE } from '../../../../platform/process/node-process.ts';
 import { OPTIONS } from '../../../../server/config/options.ts';
 import { commandName } from '../../../command-name.ts';
 import { fetchNode } from '../../../connect/fetch-node.ts';
 import { HOST } from './addresses.ts';
 import type { Home } from './home.ts';
-import { NodeProcess } from './node-process.ts';
 import { caFileOf, tlsFlags } from './secure.ts';
 import { isSpread } from './zones.ts';
 
+const CAIRN = fileURLToPath(packageFile('dist/src/cli/cairn.js'));
 const READY_LIMIT_MS = 60_000;
 const READY_POLL_MS = 100;
-
-/**
- * Smaller than the defaults, as several nodes share the machine. The environment overrides them.
- */
-const SMALL_NODE: Readonly<Record<string, string>> = {
-  CAIRN_MEMTABLE_SIZE_MB: '16',
-  CAIRN_BLOCK_CACHE_SIZE_MB: '64',
-  CAIRN_LOG_SEGMENT_SIZE_MB: '32',
-};
 
 export interface PlaygroundOptions {
   readonly home: Home;
@@ -87,6 +81,7 @@ export class Playground {
       ];
       return new NodeProcess({
         nodeId,
+        command: [CAIRN],
         flags,
         input: options.input,
         environment: inherited,
