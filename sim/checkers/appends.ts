@@ -11,12 +11,17 @@ const RETENTION = 23 * 3_600_000 * REVISIONS_PER_MS;
 /** The value that a transaction across partitions puts under a number that no append has taken yet. */
 export const SQUATTER = '-1';
 
+/** The calls with this id or a higher one also put an order, which has no hash tag, in the same transaction. */
+export const FIRST_CHECKOUT = 1_000_000;
+
 export interface RoomKeys {
   /** The key of a `RoomValue`. */
   readonly room: string;
   readonly counter: string;
   /** The value of a message is the id of the call that has appended it. */
   readonly prefix: string;
+  /** The key of an order is this prefix and the id of its call. */
+  readonly orders: string;
 }
 
 export interface RoomValue {
@@ -45,6 +50,7 @@ export function checkRoom(
   mayRepeat = false,
 ): void {
   checkMessages(keys, history, mayRepeat);
+  checkOrders(keys, history);
   checkJoins(keys, history);
   for (const answer of answers) checkAnswer(keys, history, answer);
 }
@@ -67,6 +73,17 @@ function checkMessages(keys: RoomKeys, history: RowHistory, mayRepeat: boolean):
   const versions = history.keysUnder(keys.prefix).flatMap((key) => history.versionsOf(key));
   const messages = versions.filter(({ payload }) => isMessage(payload)).length;
   if (messages !== counts.length) throw broken(`${keys.counter} is ${counts.length}, beside ${messages} messages`);
+}
+
+/** A checkout writes its message and its order at one revision, or neither of them. */
+function checkOrders({ prefix, orders }: RoomKeys, history: RowHistory): void {
+  const checkoutsUnder = (start: string): Set<string> => {
+    const versions = history.keysUnder(start).flatMap((key) => history.versionsOf(key));
+    const ofCheckouts = versions.filter(({ payload }) => Number(payload) >= FIRST_CHECKOUT);
+    return new Set(ofCheckouts.map(({ payload, revision }) => `call ${payload} @${revision}`));
+  };
+  const [half] = checkoutsUnder(prefix).symmetricDifference(checkoutsUnder(orders));
+  if (half !== undefined) throw broken(`${half} has written only one of its message and its order`);
 }
 
 /** Each version keeps the members of the previous version, and adds at most one. */

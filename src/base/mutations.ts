@@ -167,6 +167,7 @@ export const MUTATIONS = {
   'txn-inherited-intent-is-no-twin': 'an intent that an earlier leader has appended counts as that of another request',
   'txn-range-not-locked': 'a participant checks a range, and its intent does not lock the range',
   'txn-append-ignores-locks': 'an append writes a key that a transaction has locked, or into a locked range',
+  'txn-append-in-intent': 'a participant evaluates an append, although its intent cannot lock the new key',
   'txn-range-ignores-intents': 'a range is checked although an intent has locked one of its keys',
   'txn-range-lock-not-stored': 'only the leader that has appended an intent knows its ranges',
   'txn-index-rows-deleted-at-end':

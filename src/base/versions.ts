@@ -38,6 +38,8 @@ const VERSIONS = {
     'kept-log-end',
     /** `$[]` and `$[name]` in an update. An earlier leader would reject the path as misspelled. */
     'array-filters',
+    /** A transaction with an append may have keys without its hash tag. An earlier leader would reject it. */
+    'appends-across-tags',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -1,14 +1,22 @@
 // The clients of chat rooms. They append messages, update the room, and compare it with filters. Their rivals
 // are transactions across partitions, which lock the room, the key of a later message, or the range of all messages.
+// A checkout appends in a transaction across partitions, which may abort at its other keys.
 
 import { CairnError } from '../../../src/base/errors.ts';
-import { prefixRange } from '../../../src/base/key-ranges.ts';
+import { prefixRange, type KeyRange } from '../../../src/base/key-ranges.ts';
 import { SessionSlots } from '../../../src/client/session-slots.ts';
 import type { Answer, Command, Compare, Patch, TxnOperation } from '../../../src/database/commands/command.ts';
 import { hashKey, type Key } from '../../../src/database/commands/key.ts';
 import { rangeCompareOf } from '../../../src/database/commands/range-compare.ts';
 import type { Service } from '../../../src/database/service/service.ts';
-import { checkRoom, messageKey, SQUATTER, type RoomAnswer, type RoomKeys } from '../../checkers/appends.ts';
+import {
+  checkRoom,
+  FIRST_CHECKOUT,
+  messageKey,
+  SQUATTER,
+  type RoomAnswer,
+  type RoomKeys,
+} from '../../checkers/appends.ts';
 import { checkPhantoms, type ComparedRange } from '../../checkers/phantoms.ts';
 import type { RowHistory } from '../../checkers/queries/row-history.ts';
 import type { Scheduler } from '../../ports/scheduler.ts';
@@ -18,6 +26,20 @@ import type { Reached } from '../reached.ts';
 
 const TAGS = ['7', '8'];
 const SPEAKERS = ['ann', 'bob'];
+/** So few products make the checkouts of different rooms reject each other. */
+const PRODUCTS = ['tea', 'milk', 'rice'];
+const ACTIONS = [
+  'append',
+  'append',
+  'checkout',
+  'checkout',
+  'checkout',
+  'join',
+  'speakers',
+  'filter',
+  'range',
+  'squat',
+];
 const CLIENTS = 4;
 const ATTEMPTS = 4;
 /** A client repeats a call after one of these times, so that several attempts are in progress at once. */
@@ -59,10 +81,11 @@ export class Rooms {
   constructor(options: RoomsOptions) {
     this.#options = options;
     this.#slots = new SessionSlots(options.prng);
-    this.#rooms = TAGS.map((tag) => `${options.prefix}{${tag}}`).map((room) => ({
-      room,
-      counter: `${room}:last`,
-      prefix: `${room}:message:`,
+    this.#rooms = TAGS.map((tag) => ({
+      room: `${options.prefix}{${tag}}`,
+      counter: `${options.prefix}{${tag}}:last`,
+      prefix: `${options.prefix}{${tag}}:message:`,
+      orders: `${options.prefix}order:${tag}:`,
       answers: [],
       joins: 0,
     }));
@@ -94,7 +117,9 @@ export class Rooms {
   }
 
   #act(room: Room): Promise<void> {
-    switch (this.#options.prng.pick(['append', 'append', 'append', 'join', 'speakers', 'filter', 'range', 'squat'])) {
+    switch (this.#options.prng.pick(ACTIONS)) {
+      case 'checkout':
+        return this.#checkout(room);
       case 'join':
         return room.joins++ < MAX_JOINS ? this.#join(room) : this.#changeSpeakers(room);
       case 'speakers':
@@ -125,8 +150,46 @@ export class Rooms {
     const { revision, succeeded = false, results } = answer;
     if (speaker !== null) room.answers.push({ kind: 'filter', speaker, succeeded, revision });
     if (!succeeded) return reached.count('appends stopped by a filter');
-    const number = Number(Buffer.from((results![0] as Answer).found!.value).toString());
-    room.answers.push({ kind: 'append', id, number, revision });
+    room.answers.push({ kind: 'append', id, number: numberOf(results![0] as Answer), revision });
+  }
+
+  /** Only one of the two branches appends. */
+  async #checkout(room: Room): Promise<void> {
+    const { prng, reached, prefix } = this.#options;
+    const id = FIRST_CHECKOUT + ++this.#lastId;
+    const stocks = [prng.pick(PRODUCTS), prng.pick(PRODUCTS)].map((product) => `${prefix}stock:${product}`);
+    const [appendsIfTrue, mustFail] = [prng.chance(0.7), prng.chance(0.1)];
+    const range = prefixRange(room.prefix);
+    const since = prng.chance(0.2) ? await this.#revisionOf(range) : null;
+    const compared = prng.pick([room.counter, `${prefix}absent:c`, ...stocks]);
+    const answer = await this.#persist('checkouts', (partitions) => {
+      const writes: TxnOperation[] = [
+        ...stocks.map((stock) => ({ kind: 'increment', key: keyOf(stock, partitions), path: '', by: -1 }) as const),
+        putOperation(partitions, room.orders + id, String(id)),
+        appendOf(room, id, partitions),
+        ...(mustFail
+          ? [{ ...updateOf(keyOf(`${prefix}absent:d`, partitions), { $inc: { n: 1 } }), upsert: false }]
+          : []),
+      ];
+      const compare: Compare =
+        since === null
+          ? { target: 'exists', key: keyOf(compared, partitions), exists: true }
+          : rangeCompareOf(range, since, partitions);
+      return {
+        kind: 'txn',
+        compares: [compare],
+        success: appendsIfTrue ? writes : [],
+        failure: appendsIfTrue ? [] : writes,
+      };
+    });
+    if (answer instanceof CairnError && answer.code === 'key_not_found') return reached.count('checkouts aborted');
+    if (!isAnswer(answer)) return;
+    const { revision, succeeded = false, results } = answer;
+    const hasAppended = succeeded === appendsIfTrue;
+    // The comparison precedes the transaction's own append.
+    if (since !== null) this.#noteRange(room, since, { revision: hasAppended ? revision - 1 : revision, succeeded });
+    if (!hasAppended) return reached.count('checkouts in the branch without an append');
+    room.answers.push({ kind: 'append', id, number: numberOf(results!.at(-1) as Answer), revision });
   }
 
   async #join(room: Room): Promise<void> {
@@ -157,21 +220,29 @@ export class Rooms {
     this.#options.reached.count('filters compared in a transaction');
   }
 
-  async #lockMessages({ prefix }: Room): Promise<void> {
-    const range = prefixRange(prefix);
+  async #lockMessages(room: Room): Promise<void> {
+    const range = prefixRange(room.prefix);
+    const since = await this.#revisionOf(range);
+    if (since === null) return;
+    const others = this.#elsewhere();
+    const answer = await this.#once((partitions) =>
+      txnOf([rangeCompareOf(range, since, partitions)], others(partitions)),
+    );
+    if (isAnswer(answer)) this.#noteRange(room, since, answer);
+  }
+
+  async #revisionOf(range: KeyRange): Promise<number | null> {
     const since = await this.#options.ask(async (service) => {
       const scan = await service.openScan({ ...range, at: 0, reverse: false, keysOnly: true });
       scan.close();
       return scan.revision;
     });
-    if (typeof since !== 'number') return;
-    const others = this.#elsewhere();
-    const answer = await this.#once((partitions) =>
-      txnOf([rangeCompareOf(range, since, partitions)], others(partitions)),
-    );
-    if (!isAnswer(answer)) return;
-    const { revision, succeeded = false } = answer;
-    this.#ranges.push({ startKey: prefix, endKey: Buffer.from(range.endKey!).toString(), since, revision, succeeded });
+    return typeof since === 'number' ? since : null;
+  }
+
+  #noteRange({ prefix }: Room, since: number, { revision, succeeded = false }: Answer): void {
+    const endKey = Buffer.from(prefixRange(prefix).endKey!).toString();
+    this.#ranges.push({ startKey: prefix, endKey, since, revision, succeeded });
     this.#options.reached.count(`ranges of appends found ${succeeded ? 'unchanged' : 'changed'}`);
   }
 
@@ -233,7 +304,7 @@ export class Rooms {
       asking.catch((error: unknown) => scheduler.fail(error));
       answer = await Promise.race([asking, scheduler.sleep(timeoutMs).then(() => null)]);
       if (isAnswer(answer)) reached.count(`${what} answered${attempt > 0 ? ' after a retry' : ''}`);
-      if (isAnswer(answer) || answer?.code === 'patch_failed') break;
+      if (isAnswer(answer) || answer?.code === 'patch_failed' || answer?.code === 'key_not_found') break;
       if (answer !== null) reached.count(`${what} refused: ${answer.code}`);
       await scheduler.sleep(prng.unit() * RETRY_MS);
     }
@@ -244,6 +315,10 @@ export class Rooms {
 
 function isAnswer(outcome: Answer | CairnError | null): outcome is Answer {
   return outcome !== null && !(outcome instanceof CairnError);
+}
+
+function numberOf({ found }: Answer): number {
+  return Number(Buffer.from(found!.value).toString());
 }
 
 function keyOf(name: string, partitions: number): Key {

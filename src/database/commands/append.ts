@@ -1,13 +1,16 @@
 // An append increments a counter, and puts a value under a prefix and the new number. Its key is known only when the
-// leader evaluates it. So all keys of its transaction must share a hash tag: the transaction is then one entry of one
-// partition, also after any split, and the numbers follow the order of the entries (rule appends-have-no-gaps).
+// leader evaluates it, so no intent could lock that key. The counters and prefixes of a transaction therefore share a
+// hash tag, whose partition is the primary partition, also after any split. The entry that commits the transaction
+// takes the numbers, so they follow the order of the entries, and an abort takes none (rule appends-have-no-gaps).
 
-import { APPENDED_DIGITS, appendedKey } from '../../base/appended-key.ts';
+import { APPENDED_DIGITS, appendedKey, appendedRange } from '../../base/appended-key.ts';
 import { decodeText } from '../../base/decode-text.ts';
 import { CairnError, invalidRequest } from '../../base/errors.ts';
+import { etcdKindOf, reachesEtcdKeys } from '../../base/etcd-keys.ts';
 import { xxHash32 } from '../../base/hash.ts';
 import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.ts';
-import { keyInQuotes } from '../../base/key-text.ts';
+import { keyInQuotes, rangeText } from '../../base/key-text.ts';
+import { bugPlanted } from '../../base/mutations.ts';
 import { hashTagOf, partitionOfRange } from '../../base/placement.ts';
 import { safeIntegerOf } from '../../encoding/json/decimal.ts';
 import { JsonText } from '../../encoding/json/json-text.ts';
@@ -16,9 +19,11 @@ import type { Append, Txn } from './command.ts';
 import type { Content } from './content.ts';
 import { BY_KEY_BYTES, copyKey, HashedKey, type Key } from './key.ts';
 import { PUT_SPEC } from './put.ts';
+import { comparedRanges } from './range-compare.ts';
 import { keyLengthProblem, keyProblem } from './write-limits.ts';
 
 const NO_APPENDS: readonly Append[] = [];
+const ETCD_TAG = Buffer.from('etcd');
 
 export const APPEND: OperationSpec<Append, OperationFields> = {
   rights: (append, user) => needsWrite(append, user) ?? user.rangeRefusal('write', prefixRangeOf(append)),
@@ -35,6 +40,12 @@ export const APPEND: OperationSpec<Append, OperationFields> = {
 
 function counterProblem({ key, put }: Append): CairnError | null {
   const prefix = put.key.bytes;
+  if (!hasTag(prefix, hashTagOf(key.bytes))) {
+    return invalidRequest(
+      `the prefix ${keyInQuotes(prefix)} and the counter ${keyInQuotes(key.bytes)} need the same hash tag, ` +
+        'such as {7} in "room:{7}:message:" and "room:{7}:last"',
+    );
+  }
   const isNumbered =
     key.bytes.length === prefix.length + APPENDED_DIGITS &&
     BY_KEY_BYTES.isSame(key.bytes, appendedKey(prefix, Number(decodeText(key.bytes, 'latin1', prefix.length))));
@@ -47,14 +58,18 @@ export function appendsOf({ success, failure }: Txn): readonly Append[] {
   return success.some(isAppend) || failure.some(isAppend) ? [...success, ...failure].filter(isAppend) : NO_APPENDS;
 }
 
+/** The partition that must be the primary partition because of the transaction's appends, or null. */
+export function appendPartitionOf(txn: Txn): number | null {
+  return bugPlanted('txn-append-in-intent') ? null : (appendsOf(txn)[0]?.key.partition ?? null);
+}
+
 export function prefixRangeOf({ put }: Append): KeyRange {
   return { startKey: put.key.bytes, endKey: successorOfPrefix(put.key.bytes) };
 }
 
 /** The keys that the append may write, apart from its counter. */
 export function numberedRangeOf({ put }: Append): KeyRange {
-  const prefix = put.key.bytes;
-  return { startKey: appendedKey(prefix, 0), endKey: successorOfPrefix(appendedKey(prefix, Number.MAX_SAFE_INTEGER)) };
+  return appendedRange(put.key.bytes);
 }
 
 /** Returns the counter's next number. The error does not quote the counter, because an append needs no read right. */
@@ -78,29 +93,40 @@ export function keyIsTaken({ key: counter }: Append, key: Key): CairnError {
   return new CairnError('patch_failed', `${problem}. ${remedy}`);
 }
 
-/** Returns an error unless all keys, prefixes and ranges of a transaction with an append have the same hash tag. */
-export function hashTagProblem(txn: Txn): CairnError | null {
-  const appends = appendsOf(txn);
-  if (appends.length === 0) return null;
-  const tag = hashTagOf(appends[0]!.key.bytes);
-  const differs = (bytes: Uint8Array): boolean => {
-    const other = hashTagOf(bytes);
-    return tag === null || other === null || !BY_KEY_BYTES.isSame(tag, other);
-  };
-  for (const compare of txn.compares) {
-    const first = compare.target === 'range' ? compare.startKey : compare.key.bytes;
-    const leavesTag = compare.target === 'range' && partitionOfRange(first, compare.endKey, 1) === -1;
-    if (leavesTag || differs(first)) return otherTag(first);
-  }
-  const stray = [...txn.success, ...txn.failure, ...appends.map(({ put }) => put)].find(({ key }) =>
-    differs(key.bytes),
-  );
-  return stray === undefined ? null : otherTag(stray.key.bytes);
+/** Whether a transaction with this append also has keys or ranges without the append's hash tag. */
+export function leavesTagOf({ key: counter }: Append, txn: Txn, keys: readonly Key[]): boolean {
+  const tag = hashTagOf(counter.bytes);
+  const isOutside = ({ startKey, endKey }: KeyRange): boolean =>
+    !hasTag(startKey, tag) || partitionOfRange(startKey, endKey, 1) === -1;
+  return tag !== null && (keys.some(({ bytes }) => !hasTag(bytes, tag)) || comparedRanges(txn).some(isOutside));
 }
 
-function otherTag(bytes: Uint8Array): CairnError {
-  return invalidRequest(
-    'all keys, prefixes and ranges of a transaction with an append need the same hash tag, such as {7} in ' +
-      `"room:{7}:last" and "room:{7}:message:", but ${keyInQuotes(bytes)} has none or another`,
-  );
+/**
+ * Returns an error if a transaction with valid appends could need two primary partitions. Only hash tags count, so that
+ * a transaction which works today still works after a split.
+ */
+export function primaryProblem(appends: readonly Append[], txn: Txn, keys: readonly Key[]): CairnError | null {
+  const counter = appends[0]!.key.bytes;
+  const tag = hashTagOf(counter);
+  const other = appends.find(({ key }) => !hasTag(key.bytes, tag));
+  if (other !== undefined) {
+    const counters = `${keyInQuotes(counter)} and ${keyInQuotes(other.key.bytes)}`;
+    return invalidRequest(`all appends of a transaction need the same hash tag, but the counters ${counters} differ`);
+  }
+  if (hasTag(counter, ETCD_TAG)) return null;
+  const remedy = 'or give the append the hash tag {etcd}';
+  const key = keys.find(({ bytes }) => etcdKindOf(bytes) !== null);
+  if (key !== undefined) {
+    const problem = `a transaction with an append cannot use the etcd key ${keyInQuotes(key.bytes)}`;
+    return invalidRequest(`${problem}; use two transactions, ${remedy}`);
+  }
+  const range = comparedRanges(txn).find(reachesEtcdKeys);
+  if (range === undefined) return null;
+  const problem = `a transaction with an append cannot depend on the range of ${rangeText(range)}`;
+  return invalidRequest(`${problem}, which may have etcd keys; narrow the range with a prefix, ${remedy}`);
+}
+
+function hasTag(key: Uint8Array, tag: Uint8Array | null): boolean {
+  const own = hashTagOf(key);
+  return tag !== null && own !== null && BY_KEY_BYTES.isSame(tag, own);
 }

@@ -25,8 +25,7 @@ export function evaluateTxn(
     const failedCompare = view.firstFailed(txn.compares);
     const succeeded = failedCompare === -1;
     const results = runAll(txn, succeeded, view);
-    // The keys of appends are known only now.
-    if (view.appendedKeys.some((key) => state.read(key) === NOT_HERE)) return 'needs-fetch';
+    if (view.missesAppendedKey(state)) return 'needs-fetch';
     view.write(state, revision, rows, limits.maxEntryBytes);
     const answered = rows.count > 0 ? revision : state.revision;
     const answers = results.map((result) => answerOf(result, answered, state.clockSteps));

@@ -50,7 +50,7 @@ export interface Stored {
 
 function foundIn(state: State, key: Key): FoundContent | null {
   const version = state.read(key);
-  // Only the key of an append can be missing in memory. `evaluateTxn` then discards the evaluation.
+  // Only the key of an append can be missing in memory. `missesAppendedKey` then tells the caller.
   if (version === null || version === NOT_HERE) return null;
   const content = contentOf(version);
   return foundOf(content, content.value, version.revision);
@@ -73,7 +73,7 @@ export class TxnView {
   /** The earliest expiry among the values that were read. Until then the reads stay valid. */
   ends: Revision = LATEST;
   /** The keys that appends have chosen. */
-  readonly appendedKeys: Key[] = [];
+  readonly #appendedKeys: Key[] = [];
   readonly #stored: Stored;
   readonly #maxValueBytes: number;
   readonly #effort: Effort;
@@ -192,7 +192,7 @@ export class TxnView {
     const before = this.#find(append.key, 'patch');
     const number = this.#effort.budget.run(() => nextNumber(append, before));
     const key = numberedKey(append, number);
-    this.appendedKeys.push(key);
+    this.#appendedKeys.push(key);
     if (this.peek(key) !== null) throw keyIsTaken(append, key);
     const { expiry = null, expiresAt = 0 } = before ?? {};
     const counter = { value: digitsOf(number), contentType: '', expiry, expiresAt };
@@ -200,6 +200,11 @@ export class TxnView {
     const { put } = append;
     this.#store(key, { value: put.value, contentType: put.contentType, expiry: put.expiry, expiresAt: 0 });
     return { kind: 'found', found: foundOf(counter, counter.value, 0) };
+  }
+
+  /** The keys of appends are known only after the operations have run. If one is not in memory, they must run again. */
+  missesAppendedKey(state: State): boolean {
+    return this.#appendedKeys.some((key) => state.read(key) === NOT_HERE);
   }
 
   /** Writes the rows of all changes. Their index rows count against the budget. Throws `too_large`. */

@@ -3,7 +3,7 @@
 import { invalidRequest, CairnError } from '../../base/errors.ts';
 import { longListProblem } from '../../base/txn-lengths.ts';
 import { WorkBudget } from '../../encoding/json/work-budget.ts';
-import { appendsOf, hashTagProblem } from './append.ts';
+import { appendPartitionOf, appendsOf, leavesTagOf, primaryProblem } from './append.ts';
 import type { CommandSpec } from './command-spec.ts';
 import type { Command, Compare, Txn, TxnOperation } from './command.ts';
 import { compareSpecOf } from './compare.ts';
@@ -23,7 +23,8 @@ const MAX_TXN_BYTES = 4 << 20;
 export const TXN_SPEC: CommandSpec<Txn> = {
   feature(txn) {
     if (txn.success.some(hasSelectors) || txn.failure.some(hasSelectors)) return 'array-filters';
-    if (appendsOf(txn).length > 0) return 'appends';
+    const [append] = appendsOf(txn);
+    if (append !== undefined) return leavesTagOf(append, txn, keysOf(txn)) ? 'appends-across-tags' : 'appends';
     if (txn.success.some(isUpdate) || txn.failure.some(isUpdate)) return 'updates';
     return txn.compares.some(isFilterCompare) ? 'filter-compares' : undefined;
   },
@@ -34,6 +35,8 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
   /** The leader of this partition coordinates the transaction, or hands it over to the leader of a hot key. */
   partition(txn) {
+    const ofAppends = appendPartitionOf(txn);
+    if (ofAppends !== null) return ofAppends;
     const first = txn.compares.find((each) => each.target !== 'range') ?? txn.success[0] ?? txn.failure[0];
     if (first === undefined) return Math.max(0, comparedRanges(txn)[0]!.partition);
     // A retry must reach the partition that has its idempotency record, even if it lists its keys in another order.
@@ -83,7 +86,8 @@ export const TXN_SPEC: CommandSpec<Txn> = {
       (each.target === 'filter' ? filterProblem(each, parsing) : null) ?? compareSpecOf(each).validate(each, limits);
     const compared = listProblem('compare', compares, validateCompare) ?? boundsProblem(comparedRanges(txn));
     const operations = listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
-    return compared ?? operations ?? hashTagProblem(txn);
+    const appends = appendsOf(txn);
+    return compared ?? operations ?? (appends.length === 0 ? null : primaryProblem(appends, txn, keysOf(txn)));
   },
 
   readsValue({ compares, success, failure }, key) {

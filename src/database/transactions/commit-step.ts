@@ -151,6 +151,7 @@ export class CommitStep extends Step {
         );
       };
       take(primary, runAll(primary.txn, succeeded, view));
+      if (view.missesAppendedKey(state)) return 'needs-fetch';
       for (const { part, prepared } of others) take(part, prepared[branch].results);
       view.write(state, revision, rows, limits.maxEntryBytes);
       const partitions = others.map(({ part }) => part.partition);

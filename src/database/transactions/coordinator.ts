@@ -11,8 +11,8 @@
 // Any partition of the transaction can be the primary one. Its keys are never locked, so a leader
 // that gets a transaction with a busy key hands it over to that key's leader, where such
 // transactions wait in order (txn-queue.ts). Rivals for a range meet in the same way
-// (contended-ranges.ts). An etcd key must never be locked, so its partition is always the primary
-// one. README.md has the details.
+// (contended-ranges.ts). An etcd key and the key of an append must never be locked, so their
+// partition is always the primary one. README.md has the details.
 
 import { assert } from '../../base/assert.ts';
 import { invalidRequest, CairnError, errorOrThrow, isVerdict } from '../../base/errors.ts';
@@ -28,6 +28,7 @@ import { Backoff, sleep } from '../../ports/backoff.ts';
 import type { MemoryBudget } from '../../ports/memory-budget.ts';
 import { NO_ROOM, ResponseMemory } from '../../ports/response-memory.ts';
 import type { QueuePool, QueueQuota } from '../../ports/queue-pool.ts';
+import { appendPartitionOf } from '../commands/append.ts';
 import { MAX_READ_BYTES } from '../commands/effort.ts';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.ts';
 import { commandBytes } from '../commands/command-table.ts';
@@ -236,13 +237,13 @@ export class Coordinator {
   }
 
   /**
-   * The partition of the transaction's etcd keys, or null. A range may have such keys, and etcd's writes would not wait
-   * for its lock.
+   * The partition of the transaction's appends or etcd keys, or null. A range may have etcd keys, and etcd's writes would
+   * not wait for its lock.
    */
   #requiredPrimary(txn: Txn): number | null {
     const { host } = this.#options;
     if (comparedRanges(txn).some(reachesEtcdKeys)) return etcdPartition(host.groups.length);
-    return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? null;
+    return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? appendPartitionOf(txn);
   }
 
   /** Has the leader of `partition` coordinate the transaction. `runInstead` runs it if it does not fit there. */
@@ -274,8 +275,10 @@ export class Coordinator {
     return txnAnswerFields(outcome);
   }
 
+  /** Rivals that append cannot go to the rivals' partition, so they take turns in the partition of their appends. */
   #rivalRanges({ partition }: Group, txn: Txn): readonly KeyRange[] {
-    return partition === rivalsPartition(this.#options.host.groups.length) ? contendedRanges(txn) : NO_RANGES;
+    const meeting = appendPartitionOf(txn) ?? rivalsPartition(this.#options.host.groups.length);
+    return partition === meeting ? contendedRanges(txn) : NO_RANGES;
   }
 
   /**

@@ -7,10 +7,9 @@
 import { covers, disjoint, overlap, type KeyRange } from '../../base/key-ranges.ts';
 import { bugPlanted } from '../../base/mutations.ts';
 import { appendsOf, numberedRangeOf } from '../commands/append.ts';
-import type { Txn } from '../commands/command.ts';
 import { NO_RANGES, comparedRanges } from '../commands/range-compare.ts';
 import { writtenKeysOf } from '../commands/txn.ts';
-import { changesUserKeysAnew, workSpecOf, type Work } from '../writes/step.ts';
+import { changesUserKeysAnew, txnOfWork, workSpecOf, type Work } from '../writes/step.ts';
 
 /** The keys that work or an intent may change, and the ranges that it compares. */
 export interface Footprint {
@@ -24,7 +23,8 @@ export interface Footprint {
 }
 
 export function hasRanges(work: Work): boolean {
-  return rangesOfWork(work).length > 0 || (work.kind === 'txn' && appendsOf(work).length > 0);
+  const txn = txnOfWork(work);
+  return txn !== null && (comparedRanges(txn).length > 0 || appendsOf(txn).length > 0);
 }
 
 /** Work that waits is judged again whenever an intent of its partition is resolved. */
@@ -39,7 +39,7 @@ export function footprintOf(work: Work): Footprint {
     const appends = txn === null || bugPlanted('txn-append-ignores-locks') ? [] : appendsOf(txn);
     footprint = {
       writtenKeys: keys.map(({ bytes }) => bytes),
-      ranges: disjoint(rangesOfWork(work)),
+      ranges: disjoint(txn === null ? NO_RANGES : comparedRanges(txn)),
       keys: workSpecOf(work)
         .keys(work)
         .map(({ bytes }) => bytes),
@@ -61,14 +61,4 @@ function lockedAgainstAppend({ appendRanges }: Footprint, other: Footprint): Uin
   if (appendRanges === undefined) return undefined;
   const key = other.keys.find((each) => covers(appendRanges, each));
   return key ?? appendRanges.find((range) => other.ranges.some((each) => overlap(range, each)))?.startKey;
-}
-
-function rangesOfWork(work: Work): readonly KeyRange[] {
-  const txn = txnOfWork(work);
-  return txn === null ? NO_RANGES : comparedRanges(txn);
-}
-
-function txnOfWork(work: Work): Txn | null {
-  if (work.kind === 'step') return work.txn;
-  return work.kind === 'txn' ? work : null;
 }

@@ -248,6 +248,7 @@ function branchOf({ error, results }: FoundBranchFields): FoundBranch {
 
 /** Restores the kind of a result, which is not sent between nodes. */
 export function typed(result: OperationResult, { kind }: TxnOperation): OperationResult {
-  if (kind === 'get' || kind === 'increment') return result.kind === 'found' ? result : { kind: 'found', found: null };
+  if (kind === 'get' || kind === 'increment' || kind === 'append')
+    return result.kind === 'found' ? result : { kind: 'found', found: null };
   return kind === 'delete' ? result : WRITTEN;
 }

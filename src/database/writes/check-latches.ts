@@ -4,7 +4,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { QueueQuota } from '../../ports/queue-pool.ts';
 import { appendsOf, numberedRangeOf } from '../commands/append.ts';
 import { keyName } from '../commands/key.ts';
-import { workSpecOf, type Work } from './step.ts';
+import { txnOfWork, workSpecOf, type Work } from './step.ts';
 import { keyLocked } from './lock-table.ts';
 import { TimedLatches, type WriteLatches } from './timed-latches.ts';
 
@@ -55,7 +55,8 @@ export class CheckLatches {
 
 /** The key of an append changes while the append waits, so its counter is latched instead. */
 function latchedKeys(work: Work, keys: readonly Uint8Array[]): readonly Uint8Array[] {
-  const appends = work.kind === 'txn' ? appendsOf(work) : [];
+  const txn = txnOfWork(work);
+  const appends = txn === null ? [] : appendsOf(txn);
   return keys.map((key) => appends.find((append) => contains(numberedRangeOf(append), key))?.key.bytes ?? key);
 }
 

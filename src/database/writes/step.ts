@@ -85,6 +85,12 @@ export abstract class Step {
 
 export type Work = Command | Step;
 
+/** The transaction, or the part of a transaction, that the work evaluates. */
+export function txnOfWork(work: Work): Txn | null {
+  if (work.kind === 'step') return work.txn;
+  return work.kind === 'txn' ? work : null;
+}
+
 /** False for steps that only finish earlier work, such as the resolve of an intent, and for those of the system. */
 export function changesUserKeysAnew(work: Work): boolean {
   return work.kind !== 'step' || work.txn !== null || work.changesUserKeys;

@@ -5,7 +5,7 @@ import { CairnError } from '../../../src/base/errors.ts';
 import type { KeyRange } from '../../../src/base/key-ranges.ts';
 import { HIGHEST_VERSION, LOWEST_VERSION } from '../../../src/base/versions.ts';
 import type { Answer, Outcome, Txn } from '../../../src/database/commands/command.ts';
-import { TXN_SPEC } from '../../../src/database/commands/txn.ts';
+import { isWithin, TXN_SPEC } from '../../../src/database/commands/txn.ts';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.ts';
 import { JsonScanner } from '../../../src/encoding/codec/json-scan.ts';
 import { parseTxn } from '../../../src/server/api/http/request/txn-json.ts';
@@ -13,6 +13,9 @@ import { answered, PARTITIONS, TxnWorld } from '../transactions/txn-world.ts';
 
 const [PREFIX, COUNTER] = ['room:{7}:message:', 'room:{7}:last'];
 const APPEND = { op: 'append', prefix: PREFIX, counter: COUNTER, value: 'Hi' };
+const ORDER = { op: 'put', key: 'order:1', value: 'tea' };
+/** The other operations of a transaction with an append. */
+const SHAPES = { 'in one partition': [], 'across partitions': [ORDER] };
 
 function txnOfJson(json: object): Txn {
   return parseTxn(new JsonScanner(), Buffer.from(JSON.stringify(json)), PARTITIONS);
@@ -53,6 +56,10 @@ class RoomWorld extends TxnWorld {
     return this.run(this.read(this.nodes[0]!, keys));
   }
 
+  get attempts(): number {
+    return this.nodes.reduce((sum, { running }) => sum + running!.node.transactions.coordinator.attempts, 0);
+  }
+
   /** Afterwards every key must be fetched from disk. */
   async restartWithTables(): Promise<void> {
     const [host] = this.nodes;
@@ -77,34 +84,58 @@ test('Rule appends-have-no-gaps: 64 rivals on three nodes get the numbers in the
   );
 });
 
-test('Rule appends-have-no-gaps: an append replaces no key, also if that key is on disk', async (t) => {
-  const world = await RoomWorld.begun(t);
-  assert.equal(numberOf(await world.ask(APPEND, { ...APPEND, value: 'second' })), 2);
-  await world.restartWithTables();
-  // The counter is in memory, so only the new key can make the leader wait for the disk.
-  answered(await world.ask({ op: 'put', key: COUNTER, value: 1 }));
-  const outcome = await world.ask({ op: 'put', key: 'room:{7}', value: 1 }, APPEND);
-  assertFails(outcome, 'patch_failed', /^success\[1\]: .*0002" exists.*is behind its keys/);
-  assert.deepEqual(await world.values(keyOf(2), COUNTER, 'room:{7}'), ['second', 1, null]);
-});
-
-test('a retry appends once, and gets its first number', async (t) => {
+test('rivals for a counter need one attempt each, although their other keys are in all partitions', async (t) => {
   const world = await RoomWorld.begun(t, 3);
-  for (const node of [0, 1]) assert.equal(numberOf(await world.run(world.send({ success: [APPEND] }, node, 'id'))), 1);
-  assert.deepEqual(await world.values(COUNTER), [1]);
+  assert.ok(!isWithin(txnOfJson({ success: [ORDER] }), txnOfJson({ success: [APPEND] }).success[0]!.key.partition));
+  const orders = world.keysApart(PARTITIONS).map((key) => ({ ...ORDER, key }));
+  const rivals = Array.from({ length: 16 }, (_, i) => world.send({ success: [...orders, APPEND] }, i));
+  const inOrder = (await world.run(Promise.all(rivals))).map(answered).sort((a, b) => a.revision - b.revision);
+  assert.deepEqual(
+    inOrder.map(numberOf),
+    inOrder.map((_, i) => i + 1),
+  );
+  assert.equal(world.attempts, rivals.length);
 });
 
-test('rivals whose values a worker checks against a schema all succeed', async (t) => {
-  const world = await RoomWorld.begun(t);
-  const slow = { items: { allOf: Array.from({ length: 450 }, () => ({ type: 'integer' })) } };
-  const { schemas } = world.nodes[0]!.running!.node;
-  await world.run(schemas.set({ prefix: PREFIX, mode: 'enforce', schema: JSON.stringify(slow) }));
-  const list = (first: number) => Array.from({ length: 500 }, (_, i) => first + i);
-  const rivals = Array.from({ length: 24 }, (_, i) => world.send({ success: [{ ...APPEND, value: list(i) }] }));
-  assert.equal(new Set((await world.run(Promise.all(rivals))).map(numberOf)).size, 24);
-  assertFails(await world.ask({ ...APPEND, value: ['x'] }), 'schema_violation', /^success\[0\]/);
-  assert.deepEqual(await world.values(COUNTER), [24]);
-});
+for (const [shape, others] of Object.entries(SHAPES)) {
+  test(`Rule appends-have-no-gaps: an append ${shape} replaces no key, also if that key is on disk`, async (t) => {
+    const world = await RoomWorld.begun(t);
+    assert.equal(numberOf(await world.ask(APPEND, { ...APPEND, value: 'second' })), 2);
+    await world.restartWithTables();
+    // The counter is in memory, so only the new key can make the leader wait for the disk.
+    answered(await world.ask({ op: 'put', key: COUNTER, value: 1 }));
+    const outcome = await world.ask({ op: 'put', key: 'room:{7}', value: 1 }, ...others, APPEND);
+    assertFails(
+      outcome,
+      'patch_failed',
+      new RegExp(`^success.${others.length + 1}.: .*0002" exists.*is behind its keys`),
+    );
+    assert.deepEqual(await world.values(keyOf(2), COUNTER, 'room:{7}', ORDER.key), ['second', 1, null, null]);
+  });
+
+  test(`a retry ${shape} appends once, and gets its first number`, async (t) => {
+    const world = await RoomWorld.begun(t, 3);
+    const send = (node: number) => world.send({ success: [...others, APPEND] }, node, 'id');
+    assert.equal(numberOf(await world.run(send(0))), 1);
+    assert.equal(numberOf(await world.ask(APPEND)), 2);
+    assert.equal(numberOf(await world.run(send(1))), 1);
+    assert.deepEqual(await world.values(COUNTER), [2]);
+  });
+
+  test(`rivals ${shape} whose values a worker checks against a schema all succeed`, async (t) => {
+    const world = await RoomWorld.begun(t);
+    const slow = { items: { allOf: Array.from({ length: 450 }, () => ({ type: 'integer' })) } };
+    const { schemas } = world.nodes[0]!.running!.node;
+    await world.run(schemas.set({ prefix: PREFIX, mode: 'enforce', schema: JSON.stringify(slow) }));
+    const list = (first: number) => Array.from({ length: 500 }, (_, i) => first + i);
+    const rivals = Array.from({ length: 24 }, (_, i) =>
+      world.send({ success: [...others.map((put) => ({ ...put, key: put.key + i })), { ...APPEND, value: list(i) }] }),
+    );
+    assert.equal(new Set((await world.run(Promise.all(rivals))).map(numberOf)).size, 24);
+    assertFails(await world.ask({ ...APPEND, value: ['x'] }, ...others), 'schema_violation', /^success\[0\]/);
+    assert.deepEqual(await world.values(COUNTER, ORDER.key), [24, null]);
+  });
+}
 
 test('a counter that is no whole number fails the append, whose error does not quote it', async (t) => {
   const world = await RoomWorld.begun(t);
@@ -115,17 +146,54 @@ test('a counter that is no whole number fails the append, whose error does not q
   assertFails(await world.ask({ ...APPEND, counter: keyOf(1) }), 'invalid_request', /one of its numbered keys/);
 });
 
-test('all keys of a transaction with an append need the same hash tag', async (t) => {
+test('the counters and prefixes of a transaction need the same hash tag, whatever their partitions are', async (t) => {
   const world = await RoomWorld.begun(t);
   for (const txn of [
     { success: [{ ...APPEND, prefix: 'message:', counter: 'last' }] },
     { success: [{ ...APPEND, prefix: 'room:{' }] },
-    { success: [{ op: 'get', key: 'room:{8}' }], failure: [APPEND] },
-    { compare: [{ key: 'room', exists: true }], success: [APPEND] },
-    { compare: [{ startKey: PREFIX, endKey: 's', unchangedSince: 1 }], success: [APPEND] },
+    { success: [{ ...APPEND, prefix: 'room:{8}:' }] },
+    { success: [{ ...APPEND, prefix: 'room:{8}:', counter: 'last:{8}' }], failure: [APPEND] },
   ]) {
     assertFails(await world.run(world.send(txn)), 'invalid_request', /need the same hash tag/);
   }
+});
+
+test('a transaction with etcd keys can append only in their partition', async (t) => {
+  const world = await RoomWorld.begun(t);
+  const { revision } = answered(await world.ask(APPEND));
+  const put = { op: 'put', key: '{etcd}a', value: 1 };
+  const compare = [{ startKey: 't', endKey: '', unchangedSince: revision }];
+  assertFails(await world.ask(put, APPEND), 'invalid_request', /the etcd key "\{etcd\}a"; use two transactions/);
+  assertFails(await world.run(world.send({ compare, success: [APPEND] })), 'invalid_request', /narrow the range/);
+  const success = [put, ORDER, { ...APPEND, prefix: '{etcd}log/', counter: '{etcd}last' }];
+  assert.equal(numberOf(await world.run(world.send({ compare, success }))), 1);
+});
+
+test('Rule appends-have-no-gaps: only the branch that runs takes a number, and a failure elsewhere takes none', async (t) => {
+  const world = await RoomWorld.begun(t, 3);
+  const ifOrdered = (branch: string) =>
+    world.run(world.send({ compare: [{ key: ORDER.key, exists: true }], [branch]: [ORDER, APPEND] }));
+  assert.deepEqual(answered(await ifOrdered('success')).results, []);
+  assertFails(await world.ask(APPEND, { op: 'touch', key: ORDER.key, ttl: 1 }), 'key_not_found', /^success\[1\]/);
+  assert.equal(numberOf(await ifOrdered('failure')), 1);
+  assert.deepEqual(answered(await ifOrdered('failure')).results, []);
+  assert.equal(numberOf(await ifOrdered('success')), 2);
+});
+
+test('rivals for a range without a hash tag take turns if they append', async (t) => {
+  const world = await RoomWorld.begun(t, 3);
+  const { revision } = answered(await world.ask(APPEND));
+  const compare = [{ prefix: 'order:', unchangedSince: revision }];
+  const rivals = Array.from({ length: 16 }, (_, i) =>
+    world.send({ compare, success: [{ ...ORDER, key: `order:${i}` }, APPEND] }, i),
+  );
+  const outcomes = await world.run(Promise.all(rivals));
+  assert.deepEqual(outcomes.filter((outcome) => answered(outcome).succeeded).map(numberOf), [2]);
+  assert.equal(world.attempts, 1);
+});
+
+test('an append can depend on the range of its own keys', async (t) => {
+  const world = await RoomWorld.begun(t);
   const { revision } = answered(await world.ask(APPEND));
   const guarded = { compare: [{ prefix: PREFIX, unchangedSince: revision }], success: [APPEND] };
   assert.equal(numberOf(await world.run(world.send(guarded))), 2);

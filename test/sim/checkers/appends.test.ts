@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkRoom, messageKey, SQUATTER, type RoomAnswer } from '../../../sim/checkers/appends.ts';
+import { checkRoom, FIRST_CHECKOUT, messageKey, SQUATTER, type RoomAnswer } from '../../../sim/checkers/appends.ts';
 import { RowHistory } from '../../../sim/checkers/queries/row-history.ts';
 import { USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 
-const KEYS = { room: 'room', counter: 'last', prefix: 'message:' };
+const KEYS = { room: 'room', counter: 'last', prefix: 'message:', orders: 'order:' };
 
 type Write = readonly [revision: number, key: string, payload: string | null];
 
@@ -36,6 +36,13 @@ test('a gap, numbers out of order, and a call that appends twice are violations'
   assert.throws(() => check([...appended(1, 1, 7), ...appended(2, 3, 8)]), /version 2 of last is 3/);
   assert.throws(() => check([...appended(2, 1, 7), ...appended(1, 2, 8)]), /version 1 of last is 2/);
   assert.throws(() => check([...appended(1, 1, 7), ...appended(2, 2, 7)]), /call 7 has appended @1 and @2/);
+});
+
+test('a checkout must write its message and its order at one revision', () => {
+  const order = (revision: number): Write => [revision, KEYS.orders + FIRST_CHECKOUT, String(FIRST_CHECKOUT)];
+  const message = appended(1, 1, FIRST_CHECKOUT);
+  check([...message, order(1)]);
+  for (const writes of [message, [order(1)], [...message, order(2)]]) assert.throws(() => check(writes), /only one of/);
 });
 
 test('an answered append must be in the history', () => {

@@ -43,11 +43,28 @@ test('Rule appends-have-no-gaps: an append waits for the locks on keys and range
     /appends-have-no-gaps|compared-ranges-stay/,
   ));
 
+test('Rule appends-have-no-gaps: a transaction across partitions appends in its primary partition', () =>
+  holdsUnlike(
+    'txn-append-in-intent',
+    async () => {
+      const reached = new Reached([
+        'checkouts answered after a retry',
+        'checkouts aborted',
+        'checkouts in the branch without an append',
+      ]);
+      reached.add(await busyRooms(3));
+      reached.assertAll();
+    },
+    // The memtable notices first if an intent's key was written meanwhile.
+    /appends-have-no-gaps|a new revision of a row/,
+  ));
+
 test('Rule appends-have-no-gaps: appends and updates take effect once under faults and splits', async () => {
   const features = { splits: true, queries: false, backups: false };
   const { failure, reached } = await runCluster({ seed: 2, hasRooms: true, features });
   assert.ifError(failure);
-  assert.ok(reached.get('appends answered') > 0 && reached.get('updates answered') > 0, reached.table());
+  for (const what of ['appends', 'checkouts', 'updates'])
+    assert.ok(reached.get(`${what} answered`) > 0, reached.table());
 });
 
 test('Rule appends-have-no-gaps: the numbers continue at a promoted standby', async () => {

@@ -64,7 +64,11 @@ const txnOperations: Schema = {
         {
           op: { const: 'append' },
           prefix: { ...string, description: 'the value gets this prefix and the next number, padded to 16 digits' },
-          counter: { ...string, description: 'the key of the last number; all keys need the same hash tag' },
+          counter: {
+            ...string,
+            description:
+              'the key of the last number; all counters and prefixes of a transaction need the same hash tag',
+          },
           value: {},
           ttl,
         },

@@ -62,8 +62,8 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
 
 /**
  * Finds the keys of a transaction, in the order of `keysOf`, at a fraction of the cost of `parseTxn`. Returns no keys
- * if the transaction only reads, or if it needs the parser. In a valid transaction without escapes, the first letter
- * identifies each list, the members "key" and "op", and the operation "get".
+ * if the transaction only reads, if an append decides its route, or if it needs the parser. In a valid transaction without
+ * escapes, the first letter identifies each list, the members "key" and "op", and the operations "get" and "append".
  */
 export function skimWritingTxn(scanner: JsonScanner, body: Uint8Array, partitionCount: number): Key[] {
   if (body.length > MAX_SKIMMED_BYTES || body.includes(BACKSLASH)) return [];
@@ -81,6 +81,7 @@ export function skimWritingTxn(scanner: JsonScanner, body: Uint8Array, partition
           scanner.value();
           const start = scanner.valueStart + 1;
           if (member === 'k') keys.push(hashKey(body.subarray(start, scanner.valueEnd - 1), partitionCount));
+          else if (member === 'o' && letterAt(start) === 'a') return [];
           else if (member === 'o' && keys !== compare) writes ||= letterAt(start) !== 'g';
         }
       }
