@@ -43,6 +43,7 @@ import type {
   SelectionOptions,
 } from './query-types.ts';
 import type {
+  TransactionAppendOptions,
   TransactionIncrementOptions,
   TransactionPatchOptions,
   TransactionPutOptions,
@@ -322,6 +323,7 @@ export const CALL_OPTIONS = {
   transactionPatch: PATCH,
   transactionUpdate: UPDATE,
   transactionIncrement: INCREMENT,
+  transactionAppend: { ...EXPIRY, counter: KEY } satisfies Rules<TransactionAppendOptions>,
   transactionRange: RANGE,
   client: {
     endpoints: { expected: 'an array of "host:port"', isType: isListOfText, isUsable: any },

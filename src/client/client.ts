@@ -431,16 +431,18 @@ export class BinaryClient {
     return runTransaction(work, limits, calls, this.#transactionQueues, this.#calls.ports);
   }
 
-  async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<Conflict | null> {
+  async #commit({ reads, writes, onCommit }: TransactionChanges, options: CallOptions): Promise<Conflict | null> {
     try {
       const fields = txnRequestFields({ compare: reads, success: writes }, true);
-      const { succeeded, failedCompare = -1 } = await sendTxn(this.#calls, fields, options);
+      const { succeeded, results, failedCompare = -1 } = await sendTxn(this.#calls, fields, options);
+      if (succeeded) onCommit(results);
       return succeeded ? null : conflictOf(reads.length === 1 ? reads[0] : reads[failedCompare]);
     } catch (error) {
       // The ranges can no longer be compared, so the function must read them again.
       if (error instanceof HistoryGoneError && error.outcome !== 'unknown') return conflictOf(undefined);
       throw withNameOf(error, (position) => {
         const write = writes[position]!;
+        if ('append' in write) return `the append to ${found(write.append)}`;
         return `the key ${found(Buffer.from(writtenKey(write)).toString())}`;
       });
     }
@@ -940,7 +942,7 @@ function checkOptions(options: object, rules: RuleSet): void {
   if (options !== NO_OPTIONS) checkMembers(options, rules, 'options');
 }
 
-function writtenKey(write: TransactionChanges['writes'][number]): Key {
+function writtenKey(write: Exclude<TransactionChanges['writes'][number], { append: string }>): Key {
   if ('delete' in write) return write.delete;
   if ('patch' in write) return write.patch;
   if ('update' in write) return write.update;

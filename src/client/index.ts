@@ -135,6 +135,7 @@ export type { UpdateManyOptions, UpdateOf } from './typed-update.ts';
 export type { Patch, UpdateOperators } from './update-types.ts';
 export type {
   Transaction,
+  TransactionAppendOptions,
   TransactionIncrementOptions,
   TransactionPatchOptions,
   TransactionPutOptions,

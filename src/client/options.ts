@@ -346,7 +346,7 @@ export type TxnOperation =
       readonly upsert?: boolean;
       readonly arrayFilters?: NonNullable<UpdateOptions['arrayFilters']>;
     }
-  /** Stores a value under a prefix and the next number, as `append` of the client does. All keys need one hash tag. */
+  /** Stores a value under a prefix and the next number, as `append` of the client does. All appends need one hash tag. */
   | ({ readonly append: string } & Omit<AppendOptions, keyof CallOptions> &
       ({ readonly value: unknown } | { readonly bytes: Uint8Array; readonly contentType?: string }))
   /** Sets a new time to live, as `touch` of the client does. */

@@ -284,6 +284,10 @@ async function main(port: string): Promise<void> {
     each<string>('append', 'counter', NO_KEYS, (key) => client.append('{a}:', 1, { counter: key }));
     each<unknown>('append', 'value', NO_VALUES, (value) => client.append('{a}:', value, { counter }));
     each<never>('append', 'options', NO_OPTIONS, (options) => client.append('{a}:', 1, options));
+    each<string>('tx.append', 'prefix', NO_KEYS, (prefix) => within((tx) => tx.append(prefix, 1, { counter })));
+    each<string>('tx.append', 'counter', NO_KEYS, (key) => within((tx) => tx.append('{a}:', 1, { counter: key })));
+    each<unknown>('tx.append', 'value', NO_VALUES, (value) => within((tx) => tx.append('{a}:', value, { counter })));
+    each<never>('tx.append', 'options', NO_OPTIONS, (options) => within((tx) => tx.append('{a}:', 1, options)));
     each<object>('tx.increment', 'options', increments, (options) => within((tx) => tx.increment('a', options)));
     each<object>('tx.patch', 'options', NO_WRITE_OPTIONS, (options) => within((tx) => tx.patch('a', {}, options)));
     const pages = { ...NO_RANGE_OPTIONS, 'limit 0': { limit: 0 }, 'after 1': { after: 1 }, cursor: { cursor: 'a' } };

@@ -155,7 +155,7 @@ test('deleteRange deletes exactly the appends that were called before it', async
   assert.deepEqual([items[0]?.key, items.length], [numbered(prefix, 301), 300]);
 });
 
-test('txn appends only if its filter matches, and a transaction names txn for an append', async (t) => {
+test('txn appends only if its filter matches', async (t) => {
   const cairn = node.client(t);
   await cairn.put('room:{7}', { members: ['ann'] });
   const post = (members: string): TxnRequest => ({
@@ -166,10 +166,6 @@ test('txn appends only if its filter matches, and a transaction names txn for an
   const { results, revision } = await cairn.txn(post('ann'));
   assert.deepEqual(results, [{ key: numbered('room:{7}:m:', 1), number: 1, revision }]);
   await assert.rejects(cairn.txn(post(undefined as unknown as string)), /compare\[0\]\.filter at \/members/);
-  await assert.rejects(
-    cairn.transaction((tx) => (tx as unknown as CairnClient).append('a', 1, { counter: 'b' })),
-    /Call txn/,
-  );
 });
 
 test('the commands update, append and txn update and append', async () => {

@@ -1,4 +1,5 @@
 // The calls of the TypeScript client, and of its adapters for Keyv and unstorage.
+import assert from 'node:assert/strict';
 import type { CairnClient } from '../../src/client/index.ts';
 import { KeyvCairn } from '../../src/client/keyv.ts';
 import { cairnDriver, type CairnDriver } from '../../src/client/unstorage.ts';
@@ -54,6 +55,15 @@ export const CLIENT_ROWS: Rows<RealTrial> = {
   ),
   'client.txnRaw': once(client((c) => c.txnRaw({ success: WRITES }))),
   'client.transaction': once(client((c) => c.transaction((tx) => KEYS.forEach((key) => tx.delete(key))))),
+  'client.transaction (append)': once(
+    client(async (c) => {
+      const { number } = await c.transaction((tx) => {
+        for (const key of KEYS) tx.delete(key);
+        return tx.append('{a}:', 2, { counter: '{a}' });
+      });
+      assert.equal(number, 1);
+    }),
+  ),
   'client.lock': once(client((c) => c.lock('job', {}, () => {}))),
   'client.elect': once(
     client(async (c) => {

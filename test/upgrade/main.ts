@@ -8,6 +8,7 @@ import { temporaryDirectory } from '../integration/data-directory.ts';
 import { NoBuildError } from '../../bench/runner/commit-build.ts';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.ts';
 import { checkBackup, checkData, checkState } from './check-data.ts';
+import { waitForCheckouts } from './checkouts.ts';
 import { cutLogAcrossUpgrade } from './cut-log.ts';
 import { waitForArrayFilters } from './array-filters.ts';
 import { checkFixture, fixturesOf } from './fixtures.ts';
@@ -91,6 +92,7 @@ describe('releases', { concurrency: 4 }, () => {
     test(`a truncated log segment is damage once ${old.name} cannot return`, (t) => cutLogAcrossUpgrade(t, old));
     test(`array filters wait until no node of ${old.name} can return`, (t) => waitForArrayFilters(t, old));
     test(`the updates of a client of ${old.name} work during an upgrade`, (t) => updateDuringUpgrade(t, old));
+    test(`an append beside other hash tags waits until ${old.name} cannot return`, (t) => waitForCheckouts(t, old));
     test(`an update with a run id of ${old.name} changes each key once`, (t) => continueUpdateAcrossUpgrade(t, old));
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {

@@ -10,15 +10,20 @@ import { Update } from '../../encoding/json/update/update.ts';
 import { clientError } from '../errors.ts';
 import { JSON_TYPE, wireType } from '../fields.ts';
 import type { RawEntry } from '../results.ts';
-import type { TransactionUpdateOptions } from './transaction.ts';
+import type { TransactionAppendOptions, TransactionUpdateOptions } from './transaction.ts';
 
 type BufferedPatch = TransactionUpdateOptions & { readonly changes: Uint8Array } & (
     | { readonly patch: Uint8Array }
     | { readonly update: Uint8Array }
   );
 
+/** For a read of its counter, an append is an increment. */
+export type BufferedAppend = TransactionAppendOptions &
+  Pick<RawEntry, 'bytes' | 'contentType'> & { readonly append: string; readonly counter: Uint8Array };
+
 export type BufferedUpdate = { readonly ttlSeconds?: number } & (
   | BufferedPatch
+  | BufferedAppend
   | { readonly increment: Uint8Array; readonly path: string; readonly by: number; readonly createParents: true }
 );
 
@@ -27,6 +32,9 @@ const MAX_VALUE_BYTES = 64 << 20;
 
 /** Returns what a read finds after the update. Throws the error with which the node would reject the commit. */
 export function updatedEntry(entry: RawEntry | null, update: BufferedUpdate, nowMs: number): RawEntry {
+  if ('append' in update) {
+    return updatedEntry(entry, { increment: update.counter, path: '', by: 1, createParents: true }, nowMs);
+  }
   const { ttlSeconds } = update;
   try {
     if ('changes' in update) return withTtl(patchedEntry(entry, update), ttlSeconds, nowMs);

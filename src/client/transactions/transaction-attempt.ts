@@ -1,11 +1,13 @@
+import { appendedRange } from '../../base/appended-key.ts';
 import { copyBytes } from '../../base/bytes.ts';
 import type { WantedKeys } from '../../base/key-latches.ts';
-import { contains, disjoint, type KeyRange } from '../../base/key-ranges.ts';
+import { contains, disjoint, immediateSuccessor, type KeyRange } from '../../base/key-ranges.ts';
 import { rangeText } from '../../base/key-text.ts';
 import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.ts';
 import { storedType } from '../../encoding/codec/stored-type.ts';
 import { sleep } from '../../ports/backoff.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { BufferedAppends, type BufferedWrite } from './buffered-appends.ts';
 import { updatedEntry, withTtl, type BufferedUpdate } from './buffered-updates.ts';
 import { CALL_OPTIONS, checkedCopy, checkMembers } from '../check-options.ts';
 import { counterPointer } from '../counter-path.ts';
@@ -23,6 +25,7 @@ import {
   patchFields,
   updateFields,
 } from '../fields.ts';
+import { found } from '../found.ts';
 import { jsonBytes } from '../json-value.ts';
 import type {
   FieldsOptions,
@@ -33,11 +36,12 @@ import type {
   RangeOptions,
   ReadOptions,
 } from '../options.ts';
-import type { Entry, RangeItem, RawEntry, RawRangeItem } from '../results.ts';
+import type { Appended, Entry, RangeItem, RawEntry, RawRangeItem, RawTxnResult } from '../results.ts';
 import { TransactionRange, type OwnWrite } from './transaction-range.ts';
 import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.ts';
 import type {
   Transaction,
+  TransactionAppendOptions,
   TransactionIncrementOptions,
   TransactionPatchOptions,
   TransactionPutOptions,
@@ -89,7 +93,9 @@ export function conflictOf(read: ComparedRead | undefined): Conflict {
 
 export interface TransactionChanges {
   readonly reads: readonly ComparedRead[];
-  readonly writes: readonly (BatchOperation | BufferedUpdate)[];
+  readonly writes: readonly BufferedWrite[];
+  /** Gets the result of each write, if the transaction commits. */
+  readonly onCommit: (results: readonly (RawTxnResult | null)[]) => void;
 }
 
 export interface ReadEntries {
@@ -115,7 +121,7 @@ interface Write {
   readonly key: Uint8Array;
   /** Null if the updates apply to the stored value. */
   readonly replacement: Replacement | null;
-  /** The patches, updates and increments after the replacement. */
+  /** The patches, updates and increments after the replacement, and the appends that use the key as their counter. */
   readonly updates: BufferedUpdate[];
 }
 
@@ -140,6 +146,8 @@ export class TransactionAttempt implements Transaction {
   readonly #ranges: TransactionRange[] = [];
   /** The parts of `#ranges` that were read, by their names. They are known when the attempt has ended. */
   readonly #readParts = new Map<string, KeyRange>();
+  /** Null until the function appends. */
+  #appends: BufferedAppends | null = null;
   #readsUnderWay = 0;
   /** The reads can't show one snapshot any more. */
   #mustRepeat = false;
@@ -184,19 +192,18 @@ export class TransactionAttempt implements Transaction {
       reads.push({ startKey, unchangedSince: this.#timestamp.revision, ...(endKey && { endKey }) });
     }
     for (const { key, entry } of this.#reads.values()) reads.push({ key, revision: revisionOf(entry) });
-    return {
-      reads,
-      writes: [...this.#writes.values()].flatMap<BatchOperation | BufferedUpdate>(({ replacement, updates }) =>
-        replacement === null ? updates : [replacement.operation, ...updates],
-      ),
-    };
+    const buffered = [...this.#writes.values()].flatMap(operationsOf);
+    const writes = this.#appends?.inOrderWith(buffered) ?? buffered;
+    return { reads, writes, onCommit: (results) => this.#appends?.committed(results) };
   }
 
   /** The names of the keys and ranges on which the attempt can meet a conflict, and whether it writes them too. */
   get readKeys(): WantedKeys {
     const keys = new Map<string, boolean>();
     for (const name of this.#reads.keys()) keys.set(name, this.#writes.has(name));
-    for (const [name, part] of this.#readParts) keys.set(name, this.#writesIn(part).length > 0);
+    for (const [name, part] of this.#readParts) {
+      keys.set(name, this.#writesIn(part).length > 0 || this.#appends?.mayWriteIn(part) === true);
+    }
     return keys;
   }
 
@@ -233,8 +240,8 @@ export class TransactionAttempt implements Transaction {
 
   async getMany<T>(keys: KeyList, options?: FieldsOptions): Promise<(Entry<T> | null)[]> {
     refuseFields(options);
-    const found = await this.#find(keyListOf(keys));
-    return found.map((raw) => (raw === null ? null : parsed<T>(raw)));
+    const entries = await this.#find(keyListOf(keys));
+    return entries.map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
 
   range<T>(given: TransactionRangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
@@ -242,6 +249,7 @@ export class TransactionAttempt implements Transaction {
     if (Object.hasOwn(given ?? {}, 'filter')) throw noQueries('a filter');
     const options = checkedCopy(given, CALL_OPTIONS.transactionRange);
     const bounds = this.#calls.boundsOf(options);
+    this.#appends?.checkReadable(bounds);
     const writes = this.#writesIn(bounds).map((write) => asOfNow(write, this.#clock));
     const range = new TransactionRange(bounds, writes, options.reverse === true, options.limit ?? Infinity);
     this.#ranges.push(range);
@@ -266,19 +274,9 @@ export class TransactionAttempt implements Transaction {
     throw noQueries('tx.aggregate');
   }
 
-  /** The interface lacks this method too. The function could not read the new key, whose number only the commit gives. */
-  append(): never {
-    throw new TypeError(
-      "a transaction's function cannot append, because the number is known only at the commit. " +
-        'Call txn with an append operation, and state its conditions in `compare`',
-    );
-  }
-
   put(key: Key, value: unknown, options: TransactionPutOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPut, 'options');
-    const binary = binaryOf(value);
-    const bytes = binary ?? jsonBytes(value, 'value');
-    this.#put(key, { bytes, contentType: binary === null ? JSON_TYPE : BYTES_TYPE }, options);
+    this.#put(key, contentOf(value), options);
   }
 
   putRaw(key: Key, bytes: Uint8Array, options: TransactionPutRawOptions = NO_OPTIONS): void {
@@ -324,14 +322,28 @@ export class TransactionAttempt implements Transaction {
     });
   }
 
+  append(prefix: string, value: unknown, options: TransactionAppendOptions): Appended {
+    if (typeof prefix !== 'string') throw new TypeError(`prefix: expected a string, found ${found(prefix)}`);
+    checkMembers(options, CALL_OPTIONS.transactionAppend, 'options');
+    const range = appendedRange(bytesOf(prefix, 'prefix'));
+    const counter = this.#writableKey(options.counter, 'options.counter');
+    const expiry = options.expiresAt && { expiresAt: new Date(epochMsOf(options.expiresAt)) };
+    const append = { append: prefix, ...contentOf(value), ...options, ...expiry, counter };
+    const earlier = this.#writesIn(range)
+      .concat(this.#writes.get(nameOf(counter)) ?? [])
+      .flatMap(operationsOf);
+    this.#update(counter, append);
+    return (this.#appends ??= new BufferedAppends()).add(append, range, earlier);
+  }
+
   delete(key: Key): void {
     const own = this.#writableKey(key);
     this.#replace(own, { operation: { delete: own }, entry: null });
   }
 
-  #writableKey(key: Key): Uint8Array {
+  #writableKey(key: Key, where = 'key'): Uint8Array {
     this.#checkOpen();
-    return bytesOf(key, 'key');
+    return bytesOf(key, where);
   }
 
   #writesIn(range: KeyRange): Write[] {
@@ -359,6 +371,7 @@ export class TransactionAttempt implements Transaction {
   async #find(keys: readonly Uint8Array[]): Promise<(RawEntry | null)[]> {
     this.#checkOpen();
     const wanted = keys.map((key) => {
+      this.#appends?.checkReadable({ startKey: key, endKey: immediateSuccessor(key) });
       const name = nameOf(key);
       const write = this.#writes.get(name);
       return { name, key, replacement: write?.replacement, updates: write?.updates.slice() ?? [] };
@@ -516,6 +529,17 @@ export class TransactionAttempt implements Transaction {
     this.#mustRepeat ||= error instanceof HistoryGoneError;
     return error;
   }
+}
+
+function contentOf(value: unknown): Pick<RawEntry, 'bytes' | 'contentType'> {
+  const bytes = binaryOf(value);
+  return bytes === null
+    ? { bytes: jsonBytes(value, 'value'), contentType: JSON_TYPE }
+    : { bytes, contentType: BYTES_TYPE };
+}
+
+function operationsOf({ replacement, updates }: Write): readonly BufferedWrite[] {
+  return replacement === null ? updates : [replacement.operation, ...updates];
 }
 
 function revisionOf(entry: RawEntry | null | undefined): number {

@@ -1,4 +1,5 @@
 import type {
+  AppendOptions,
   IncrementOptions,
   Key,
   KeyList,
@@ -8,7 +9,7 @@ import type {
   RangeOptions,
   UpdateOptions,
 } from '../options.ts';
-import type { Entry, RangeItem, RawEntry } from '../results.ts';
+import type { Appended, Entry, RangeItem, RawEntry } from '../results.ts';
 import type { UpdateOf } from '../typed-update.ts';
 import type { Patch } from '../update-types.ts';
 
@@ -41,6 +42,17 @@ export interface Transaction {
   update<T = unknown>(key: Key, operators: NoInfer<UpdateOf<T>> | Uint8Array, options?: TransactionUpdateOptions): void;
   /** Buffers an increment, like `patch`. To learn the new number, `get` the key afterwards. */
   increment(key: Key, options?: TransactionIncrementOptions): void;
+  /**
+   * Buffers an append, which takes its number at the commit, and so causes no conflict. The members of the result can be
+   * read only after the commit, so return it from the function. All appends of a transaction need the same hash tag.
+   *
+   * @example
+   * const { key, number } = await cairn.transaction((tx) => {
+   *   tx.increment('stock:tea', { by: -1 });
+   *   return tx.append('invoice:{shop}:', { product: 'tea' }, { counter: 'last-invoice:{shop}' });
+   * });
+   */
+  append(prefix: string, value: unknown, options: TransactionAppendOptions): Appended;
   delete(key: Key): void;
 }
 
@@ -49,6 +61,7 @@ export type TransactionPutRawOptions = Pick<PutRawOptions, 'ttlSeconds' | 'expir
 export type TransactionPatchOptions = Pick<PatchOptions, 'ttlSeconds'>;
 export type TransactionUpdateOptions = Pick<UpdateOptions, 'ttlSeconds' | 'upsert' | 'arrayFilters'>;
 export type TransactionIncrementOptions = Pick<IncrementOptions, 'by' | 'path' | 'ttlSeconds'>;
+export type TransactionAppendOptions = Pick<AppendOptions, 'counter' | 'ttlSeconds' | 'expiresAt'>;
 export type TransactionRangeOptions = Pick<
   RangeOptions,
   'prefix' | 'startKey' | 'endKey' | 'reverse' | 'limit' | 'pageItems'

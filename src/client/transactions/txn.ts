@@ -67,7 +67,7 @@ export function sendTxn(
   isOfLock = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
   const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
-  const route = calls.routeTo(firstKeyOf(txn));
+  const route = calls.routeTo(operations.find(({ append }) => append)?.append?.counter ?? firstKeyOf(txn));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     place: isOfLock ? undefined : placeOf(calls, operations, route),
     isRead: operations.every(({ get }) => get),
@@ -214,7 +214,7 @@ function storedKeysOf(operation: OperationFields, number: number | undefined): U
   return [key, ...numbers.map((each) => appendedKey(prefix, each))];
 }
 
-/** The key whose leader takes the transaction. */
+/** The key whose leader takes a transaction without an append. */
 function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
   const operation = success?.[0] ?? failure?.[0] ?? {};
   const key = operation.get?.key ?? writtenKeyOf(operation);
