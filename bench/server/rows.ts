@@ -47,6 +47,7 @@ import { beyondCache } from './targets/beyond-cache.ts';
 import { leanGenerator } from './targets/lean-generator.ts';
 import { secureNodes } from './targets/secure-nodes.ts';
 import { targets } from './targets/targets.ts';
+import { checkout } from './shop/checkout.ts';
 import { threeNodes } from './three-nodes.ts';
 import { transactions } from './transactions.ts';
 import { busyRoom } from './updates/busy-room.ts';
@@ -86,6 +87,7 @@ export const rows: readonly Row[] = [
   ...transactions,
   busyTransactions,
   busyRoom,
+  checkout,
   rangeTransactions,
   ...etcdCalls,
   ...kubernetes,
