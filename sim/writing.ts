@@ -1,7 +1,7 @@
 import { CairnError } from '../src/base/errors.ts';
 import type { WriteName } from '../src/encoding/codec/client-hot-codec.ts';
 import type { Service } from '../src/database/service/service.ts';
-import type { BatchOperation, Command, Outcome, Put, Retry, TxnOperation } from '../src/database/commands/command.ts';
+import type { PlainWrite, Command, Outcome, Put, Retry, TxnOperation } from '../src/database/commands/command.ts';
 import type { Condition } from '../src/database/commands/condition.ts';
 import { plainPut } from '../src/database/commands/put.ts';
 import { rangeCompareOf } from '../src/database/commands/range-compare.ts';
@@ -44,11 +44,11 @@ export function putOf(partitionCount: number, key: Bytes, value: Bytes, options:
   };
 }
 
-export function putOperation(partitionCount: number, key: Bytes, value: Bytes): BatchOperation {
+export function putOperation(partitionCount: number, key: Bytes, value: Bytes): PlainWrite {
   return plainPut(hashKey(bytesOf(key), partitionCount), bytesOf(value));
 }
 
-export function deletionOf(partitionCount: number, key: Bytes): BatchOperation {
+export function deletionOf(partitionCount: number, key: Bytes): PlainWrite {
   return { kind: 'delete', key: hashKey(bytesOf(key), partitionCount), condition: null };
 }
 
@@ -140,7 +140,7 @@ export function remove(target: WriteTarget, name: Bytes, condition: Condition | 
 
 export async function batch(
   target: WriteTarget,
-  operations: readonly BatchOperation[],
+  operations: readonly PlainWrite[],
   mayShare = false,
 ): Promise<readonly Written[]> {
   const outcome = await write(target, { kind: 'batch', operations, ...(mayShare && { mayShare }) });

@@ -40,6 +40,8 @@ const VERSIONS = {
     'array-filters',
     /** A transaction with an append may have keys without its hash tag. An earlier leader would reject it. */
     'appends-across-tags',
+    /** Patches and conditions in a batch. An earlier leader would reject these operations, and write the others. */
+    'batch-conditions',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

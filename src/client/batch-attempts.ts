@@ -2,6 +2,7 @@
 // unknown outcome, the request is repeated as it was, and nodes answer from their records. After a rejection, as by an
 // overloaded node, only the rejected operations are sent again (rule rejected-operations-are-retried).
 
+import { isVerdict } from '../base/errors.ts';
 import { errorFromWire, type ResponseFields } from '../encoding/codec/client-protocol.ts';
 import { ClientError, DeadlineError, asUncertain, clientError } from './errors.ts';
 import { wanted } from './fields.ts';
@@ -30,12 +31,15 @@ export class BatchAttempts<Operation> {
     const results = answers.map(({ error: fields, revision, deleted }, i) => {
       if (fields) {
         const error = clientError(errorFromWire(fields));
-        return settled[i] ?? { error: isUncertain ? asUncertain(error) : error };
+        if (!isUncertain || !isVerdict(error.code))
+          return settled[i] ?? { error: isUncertain ? asUncertain(error) : error };
+        // A first attempt may leave no record of a failed condition, which its retry may then find to hold.
+        return isRecorded ? (settled[i] ??= { error }) : (settled[i] ?? { error: unsettled(error.message) });
       }
       const result = { revision: revision ?? 0, deleted: deleted ?? false };
       if (isRecorded || result.deleted || !this.#isDeletion(this.operations[i]!)) return (settled[i] = result);
       // The deletion of an absent key leaves no record, so its retry may still delete a later value.
-      return settled[i] ?? (isUncertain ? { error: unsettledDeletion() } : result);
+      return settled[i] ?? (isUncertain ? { error: unsettled('the key was absent') } : result);
     });
     let next = 0;
     return this.#earlier?.map((result) => (isRejected(result) ? results[next++]! : result)) ?? results;
@@ -59,7 +63,7 @@ function wrongResultCount(expected: number, found: number): ClientError {
   return new ClientError('protocol_error', message, 'unknown');
 }
 
-function unsettledDeletion(): ClientError {
-  const message = 'the key was absent, but a retry of the batch has no response yet, and may still delete the key';
+function unsettled(firstResult: string): ClientError {
+  const message = `${firstResult}, but a retry of the batch has no response yet, and may still change the key`;
   return new DeadlineError('deadline_exceeded', message, 'unknown');
 }

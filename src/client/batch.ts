@@ -6,9 +6,10 @@ import { xxHash32 } from '../base/hash.ts';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.ts';
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.ts';
 import { BatchAttempts } from './batch-attempts.ts';
-import { CALL_OPTIONS, checkMembers, copyOptions } from './check-options.ts';
-import { BatchError, ClientError, DeadlineError, invalid, withNameOf } from './errors.ts';
-import { NO_BYTES, batchFields, checkKeyCount, listOf, type BatchFields } from './fields.ts';
+import { CALL_OPTIONS, OPERATIONS, checkMembers, copyOptions } from './check-options.ts';
+import { BatchError, ClientError, ConflictError, DeadlineError, invalid, withNameOf } from './errors.ts';
+import { NO_BYTES, batchFields, checkKeyCount, conditionMember, listOf, type BatchFields } from './fields.ts';
+import { checkKnowsBatchConditions } from './node-version.ts';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.ts';
 import type { VersionsOf } from './pending-writes.ts';
 import type { Channels } from './connection/pool.ts';
@@ -24,6 +25,8 @@ import type { OrderedWrite } from './write-order.ts';
 interface Form<Operation> {
   keyOf(operation: Operation): Uint8Array;
   readonly isDeletion: (operation: Operation) => boolean;
+  readonly isPatch: (operation: Operation) => boolean;
+  readonly hasCondition: (operation: Operation) => boolean;
   routeTo(calls: Calls, operation: Operation): Channels;
   encode(id: number, operations: readonly Operation[], session: WriteName | null): Uint8Array;
 }
@@ -46,8 +49,10 @@ interface Part<Operation> {
 }
 
 const FIELDS: Form<BatchFields> = {
-  keyOf: ({ put, delete: deleted }) => (put ?? deleted)?.key ?? NO_BYTES,
-  isDeletion: ({ put }) => !put,
+  keyOf: (fields) => bodyOf(fields).key ?? NO_BYTES,
+  isDeletion: (fields) => Boolean(fields.delete),
+  isPatch: ({ patch }) => Boolean(patch),
+  hasCondition: (fields) => Boolean(bodyOf(fields).condition),
   routeTo: (calls, fields) => calls.routeTo(FIELDS.keyOf(fields)),
   encode: (id, operations, session) => encodeRequestFrame({ id, batch: { operations: [...operations] }, session }),
 };
@@ -55,6 +60,8 @@ const FIELDS: Form<BatchFields> = {
 const SPANS: Form<PutSpans> = {
   keyOf: ({ key, keyStart, keyLength }) => key.subarray(keyStart, keyStart + keyLength),
   isDeletion: () => false,
+  isPatch: () => false,
+  hasCondition: () => false,
   routeTo: (calls, { key, keyStart, keyLength }) => calls.routeTo(key, keyStart, keyLength),
   encode: encodeBatchFrame,
 };
@@ -67,13 +74,29 @@ export function sendBatch(
   retriedBy: RetriedBy,
 ): Promise<BatchResult[]> {
   checkMembers(options, CALL_OPTIONS.batch, 'options');
-  const fields = listOf(operations, 'operations').map((operation, i) => batchFields(operation, `operations[${i}]`));
+  const fields = listOf(operations, 'operations').map((operation, i) =>
+    conditionalFields(operation, `operations[${i}]`),
+  );
   refuseDuplicate(fields.map((each) => FIELDS.keyOf(each)));
   if (options.atomic === true && fields.length > 0) return sendAtomic(calls, fields, options);
   const puts = plainPuts(fields);
   return puts === null
     ? send({ calls, form: FIELDS, retriedBy }, fields, options)
     : send({ calls, form: SPANS, retriedBy }, puts, options);
+}
+
+function bodyOf({ put, delete: deletion, patch }: BatchFields): NonNullable<BatchFields['delete']> {
+  return (put ?? deletion ?? patch)!;
+}
+
+function conditionalFields(operation: BatchOperation, where: string): BatchFields {
+  if (typeof operation !== 'object' || operation === null || !('ifRevision' in operation))
+    return batchFields(operation, where);
+  const { ifRevision, ...write } = operation;
+  checkMembers({ ifRevision }, OPERATIONS.condition, where);
+  const fields = batchFields(write, where);
+  Object.assign(bodyOf(fields), conditionMember(operation));
+  return fields;
 }
 
 export function throwIfFailed(results: BatchResult[]): BatchSuccess[] {
@@ -108,9 +131,10 @@ function send<Operation>(
     if (positions === undefined) parts.set(route, [i]);
     else positions.push(i);
   }
-  if (parts.size <= 1 || calls.isClosed) {
-    const route = parts.keys().next().value ?? calls.pool;
-    return sendPart(batch, partOf(batch, operations, route), options);
+  const first = parts.keys().next().value ?? calls.pool;
+  // The client knows only which keys its user may write. A patch also reads, so one node must check all keys.
+  if (parts.size <= 1 || calls.isClosed || (mayHaveUser(first) && operations.some(form.isPatch))) {
+    return sendPart(batch, partOf(batch, operations, first), options);
   }
   const sending = sendParts(batch, operations, parts, copyOptions(options, CALL_OPTIONS.call));
   return calls.whileUnderWay(sending, versionsOfBatch(form, operations));
@@ -185,9 +209,23 @@ function notSent(deadlineMs: number): DeadlineError {
   return new DeadlineError('deadline_exceeded', message, 'not_executed');
 }
 
+/** The conditions become the comparisons of the transaction. */
 async function sendAtomic(calls: Calls, success: BatchFields[], options: CallOptions): Promise<BatchResult[]> {
+  const conditional = success.filter(FIELDS.hasCondition);
+  const compare = conditional
+    .map(bodyOf)
+    .map(({ key, condition }) => ({ key: key!, revision: condition!.revisions![0] ?? 0 }));
+  for (const fields of conditional) delete bodyOf(fields).condition;
   try {
-    const { results } = await sendTxn(calls, { success }, options);
+    const { succeeded, failedCompare = 0, results } = await sendTxn(calls, { compare, success }, options);
+    if (!succeeded) {
+      const problem = `the key does not have revision ${compare[failedCompare]!.revision}, so nothing was written`;
+      throw new ConflictError(
+        'precondition_failed',
+        `operations[${success.indexOf(conditional[failedCompare]!)}]: ${problem}`,
+        'refused',
+      );
+    }
     return results.map((result) => ({ revision: 0, deleted: false, ...result }));
   } catch (error) {
     throw withNameOf(error, (position) => `operations[${position}]`);
@@ -206,7 +244,10 @@ function sendPart<Operation>(
     place,
     ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
     ...(retriedBy === 'client' && { narrow: (results) => attempts.narrow(results) }),
-    check: () => checkKeyCount(operations.length),
+    check: (channel) => {
+      checkKeyCount(operations.length);
+      if (operations.some(form.isPatch) || operations.some(form.hasCondition)) checkKnowsBatchConditions(channel);
+    },
     encode: (id, session) => form.encode(id, attempts.operations, session),
     decode: (response, isUncertain, isRecorded) => attempts.decode(response, isUncertain, isRecorded),
     errorsIn: (results) => results.filter(({ error }) => error !== undefined).map(({ error }) => error!),
@@ -214,12 +255,12 @@ function sendPart<Operation>(
   return calls.unary(options, route, request, isPartOfCall);
 }
 
-/** Null unless all operations are puts of JSON without expiry. */
+/** Null unless all operations are puts of JSON without an expiry or a condition. */
 function plainPuts(operations: readonly BatchFields[]): PutSpans[] | null {
   const puts: PutSpans[] = [];
   for (const { put } of operations) {
     if (!put?.key?.length || !put.value?.length || put.contentType) return null;
-    if (put.fractionalTtlSeconds || put.expiresAtMs) return null;
+    if (put.fractionalTtlSeconds || put.expiresAtMs || put.condition) return null;
     const { key, value } = put;
     puts.push({ key, keyStart: 0, keyLength: key.length, value, valueStart: 0, valueLength: value.length });
   }

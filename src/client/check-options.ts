@@ -242,8 +242,8 @@ export const CALL_OPTIONS = {
   read: { ...READ, onStaleness: FUNCTION, fields: FIELDS } satisfies Rules<GetOptions>,
   write: WRITE,
   put: { ...WRITE, ...EXPIRY } satisfies Rules<PutOptions>,
-  patch: { ...WRITE, ...PATCH } satisfies Rules<PatchOptions>,
-  update: { ...WRITE, ...UPDATE } satisfies Rules<UpdateOptions>,
+  patch: { ...WRITE, ...PATCH, returnValue: FLAG } satisfies Rules<PatchOptions>,
+  update: { ...WRITE, ...UPDATE, returnValue: FLAG } satisfies Rules<UpdateOptions>,
   append: { ...CALL, ...EXPIRY, counter: KEY } satisfies Rules<AppendOptions>,
   touch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<TouchOptions>,
   increment: { ...CALL, ...INCREMENT } satisfies Rules<IncrementOptions>,
@@ -369,6 +369,7 @@ export const OPERATIONS = {
   delete: { delete: GIVEN },
   put: { put: GIVEN, value: GIVEN, ...EXPIRY },
   putBytes: { put: GIVEN, bytes: GIVEN, contentType: CONTENT_TYPE, ...EXPIRY },
+  condition: { ifRevision: IF_REVISION },
   get: { get: GIVEN },
   patch: { patch: GIVEN, changes: GIVEN, ...PATCH },
   update: { update: GIVEN, changes: GIVEN, ...UPDATE },
@@ -467,7 +468,9 @@ function adviceOn(name: string, rules: RuleSet): string | null {
   if (name === 'filter' && rules === CALL_OPTIONS.deleteRange) return 'to delete by a filter, call deleteMany';
   if (name === 'filter') return 'to write a key only if it matches, call txn with { key, filter } in `compare`';
   const needsTxn = /^if[A-Z]/.test(name) && ('put' in rules || 'delete' in rules);
-  return needsTxn ? 'for conditions on several keys, call txn with `compare`' : null;
+  return needsTxn
+    ? 'a batch takes only ifRevision. For other conditions on several keys, call txn with `compare`'
+    : null;
 }
 
 function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {

@@ -9,6 +9,7 @@ import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/clien
 import { sendBatch, throwIfFailed } from './batch.ts';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.ts';
 import * as catalog from './catalog.ts';
+import { sendChange } from './changes.ts';
 import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.ts';
 import { readTimeOf } from './clock-steps.ts';
 import { LINEARIZABLE_FIELDS, type ConsistencyFields } from './consistency.ts';
@@ -23,7 +24,6 @@ import {
   conditionMember,
   expiryFields,
   givenBytes,
-  isUpdate,
   keyListOf,
   namedItem,
   parsed,
@@ -31,7 +31,6 @@ import {
   parsedItem,
   patchFields,
   updateFields,
-  type ChangeFields,
   rawEntry,
   wanted,
   wireType,
@@ -43,7 +42,6 @@ import { pagedVersions, parsedVersion } from './key-versions.ts';
 import { keyedResult } from './keyed-result.ts';
 import type { LockCalls } from './locks/lock-calls.ts';
 import { Locks } from './locks/locks.ts';
-import { checkKnowsUpdates } from './node-version.ts';
 import type {
   AppendOptions,
   BatchOperation,
@@ -291,6 +289,8 @@ export class BinaryClient {
     return this.#put(keyBytes, givenBytes(bytes, 'bytes'), wireType(options.contentType ?? BYTES_TYPE), options);
   }
 
+  /** With `returnValue` the result has the value that this patch has stored. */
+  patch<T = unknown>(key: Key, patch: Patch, options: PatchOptions & { readonly returnValue: true }): Promise<Entry<T>>;
   /**
    * Changes parts of a JSON value, and leaves the text of the other parts unchanged. Without `ttlSeconds` the key keeps
    * its expiry.
@@ -300,12 +300,24 @@ export class BinaryClient {
    * @example
    * await cairn.patch('user:1', { city: 'Oslo', phone: null }); // sets city, removes phone
    */
+  patch(key: Key, patch: Patch, options?: PatchOptions): Promise<{ revision: number }>;
   async patch(key: Key, patch: Patch, options: PatchOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, CALL_OPTIONS.patch);
-    return this.#change(keyBytes, patchFields(patch, options, 'patch'), options);
+    return sendChange(this.#calls, keyBytes, patchFields(patch, options, 'patch'), options);
   }
 
+  /**
+   * With `returnValue` the result has the value that this update has stored.
+   *
+   * @example
+   * const { value } = await cairn.update<Room>('room:7', { $inc: { joins: 1 } }, { returnValue: true });
+   */
+  update<T = unknown>(
+    key: Key,
+    operators: NoInfer<UpdateOf<T>> | Uint8Array,
+    options: UpdateOptions & { readonly returnValue: true },
+  ): Promise<Entry<T>>;
   /**
    * Applies MongoDB's update operators to a JSON value, atomically. A missing key is created only with `upsert`. Without
    * `ttlSeconds` the key keeps its expiry. With a type argument, the compiler checks the paths and operands.
@@ -314,26 +326,15 @@ export class BinaryClient {
    * @example
    * await cairn.update('room:7', { $addToSet: { members: 'ann' }, $inc: { joins: 1 } }, { upsert: true });
    */
-  async update<T = unknown>(
+  update<T = unknown>(
     key: Key,
     operators: NoInfer<UpdateOf<T>> | Uint8Array,
-    options: UpdateOptions = NO_OPTIONS,
-  ): Promise<{ revision: number }> {
+    options?: UpdateOptions,
+  ): Promise<{ revision: number }>;
+  async update(key: Key, operators: object, options: UpdateOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, CALL_OPTIONS.update);
-    return this.#change(keyBytes, updateFields(operators, options, 'operators'), options);
-  }
-
-  #change(keyBytes: Uint8Array, change: ChangeFields, options: WriteOptions): Promise<{ revision: number }> {
-    const fields = { key: keyBytes, ...change, ...conditionMember(options) };
-    return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
-      isRead: false,
-      versionsOf: versionOfKey(keyBytes),
-      place: this.#calls.order.begin(() => [keyBytes]),
-      check: isUpdate(change) ? checkKnowsUpdates : undefined,
-      encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
-      decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
-    });
+    return sendChange(this.#calls, keyBytes, updateFields(operators, options, 'operators'), options);
   }
 
   /**
@@ -389,14 +390,14 @@ export class BinaryClient {
   }
 
   /**
-   * Puts and deletes many keys, each at most once. The operations on one partition become visible together, with one
-   * revision. If the user may not write one of the keys, nothing is written.
+   * Puts, deletes, patches and updates many keys, each at most once. An operation may have `ifRevision`. The operations on
+   * one partition become visible together, with one revision. If the user lacks a right for one key, nothing is written.
    *
    * With `atomic`, either all operations take effect together, or none takes effect and the call rejects.
    *
    * @throws BatchError if an operation has failed. That does not stop the others, and `results` has the result of each.
    * @example
-   * await cairn.batch([{ put: 'a', value: 1 }, { delete: 'b' }]);
+   * await cairn.batch([{ put: 'a', value: 1, ifRevision: 7 }, { delete: 'b' }, { update: 'c', changes: { $inc: { n: 1 } } }]);
    */
   async batch(operations: readonly BatchOperation[], options: BatchOptions = NO_OPTIONS): Promise<BatchSuccess[]> {
     return throwIfFailed(await sendBatch(this.#calls, operations, options, 'client'));

@@ -12,12 +12,13 @@ import { found } from './found.ts';
 import { jsonBytes, parseJson } from './json-value.ts';
 import { keyedResult } from './keyed-result.ts';
 import type {
-  BatchOperation,
   Instant,
   Key,
   KeyList,
   PatchOptions,
+  PatchOrUpdate,
   PutOptions,
+  PutOrDelete,
   UpdateOptions,
   WriteOptions,
 } from './options.ts';
@@ -193,13 +194,29 @@ export function epochMsOf(time: Date | Instant): number {
 export type BatchFields = NonNullable<NonNullable<RequestFields['batch']>['operations']>[number];
 
 /** `where` names the operation in errors. `ownsBytes`: the member `bytes` is already a copy that nobody changes. */
-export function batchFields(operation: BatchOperation, where: string, ownsBytes = false): BatchFields {
+export function batchFields(operation: PutOrDelete | PatchOrUpdate, where: string, ownsBytes = false): BatchFields {
   if (typeof operation !== 'object' || operation === null) {
-    throw new TypeError(`${where}: expected { put, value } or { delete }, found ${found(operation)}`);
+    throw new TypeError(
+      `${where}: expected { put, value }, { delete }, { patch, changes } or { update, changes }, found ${found(operation)}`,
+    );
   }
   if ('delete' in operation) {
     checkMembers(operation, OPERATIONS.delete, where);
     return { delete: { key: bytesOf(operation.delete, `${where}.delete`) } };
+  }
+  if ('patch' in operation) {
+    checkMembers(operation, OPERATIONS.patch, where);
+    const { patch, changes } = operation;
+    return {
+      patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, operation, `${where}.changes`) },
+    };
+  }
+  if ('update' in operation) {
+    checkMembers(operation, OPERATIONS.update, where);
+    const { update, changes } = operation;
+    return {
+      patch: { key: bytesOf(update, `${where}.update`), ...updateFields(changes, operation, `${where}.changes`) },
+    };
   }
   checkMembers(operation, 'bytes' in operation ? OPERATIONS.putBytes : OPERATIONS.put, where);
   const key = bytesOf(operation.put, `${where}.put`);

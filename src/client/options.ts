@@ -156,9 +156,11 @@ export interface PatchOptions extends WriteOptions {
    * the expiry changes.
    */
   readonly ttlSeconds?: number;
+  /** Returns the entry that this call has stored, even if others have written the key since. */
+  readonly returnValue?: boolean;
 }
 
-export interface UpdateOptions extends WriteOptions {
+export interface UpdateOptions extends WriteOptions, Pick<PatchOptions, 'returnValue'> {
   /** Seconds until the key expires, or 0 for never. By default the key keeps its expiry. */
   readonly ttlSeconds?: number;
   /** Creates a missing key, instead of failing with `key_not_found`. */
@@ -294,8 +296,23 @@ export interface LockOptions extends ElectionOptions {
   readonly onWait?: (holder: string | null) => void;
 }
 
+/** With `ifRevision`, an operation fails with a ConflictError unless its key has that revision. 0 stands for an absent key. */
+export type BatchOperation = (PutOrDelete | PatchOrUpdate) & Pick<WriteOptions, 'ifRevision'>;
+
+export type PatchOrUpdate =
+  /** Changes parts of a value, as `patch` of the client does. */
+  | { readonly patch: Key; readonly changes: Patch; readonly ttlSeconds?: number }
+  /** Applies operators to a value, as `update` of the client does. */
+  | {
+      readonly update: Key;
+      readonly changes: UpdateOperators | Uint8Array;
+      readonly ttlSeconds?: number;
+      readonly upsert?: boolean;
+      readonly arrayFilters?: NonNullable<UpdateOptions['arrayFilters']>;
+    };
+
 /** The members beside key and value mean the same as in PutOptions and PutRawOptions. */
-export type BatchOperation =
+export type PutOrDelete =
   | { readonly put: Key; readonly value: unknown; readonly ttlSeconds?: number; readonly expiresAt?: Date | Instant }
   | {
       readonly put: Key;
@@ -334,18 +351,9 @@ export interface TxnRangeCompare extends Pick<RangeOptions, 'prefix' | 'startKey
 }
 
 export type TxnOperation =
-  | BatchOperation
+  | PutOrDelete
+  | PatchOrUpdate
   | { readonly get: Key }
-  /** Changes parts of a value, as `patch` of the client does. */
-  | { readonly patch: Key; readonly changes: Patch; readonly ttlSeconds?: number }
-  /** Applies operators to a value, as `update` of the client does. */
-  | {
-      readonly update: Key;
-      readonly changes: UpdateOperators | Uint8Array;
-      readonly ttlSeconds?: number;
-      readonly upsert?: boolean;
-      readonly arrayFilters?: NonNullable<UpdateOptions['arrayFilters']>;
-    }
   /** Stores a value under a prefix and the next number, as `append` of the client does. All appends need one hash tag. */
   | ({ readonly append: string } & Omit<AppendOptions, keyof CallOptions> &
       ({ readonly value: unknown } | { readonly bytes: Uint8Array; readonly contentType?: string }))

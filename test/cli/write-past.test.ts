@@ -4,7 +4,7 @@ import { ALL_KEYS } from '../../src/base/key-ranges.ts';
 import { PastState } from '../../src/streams/backup/restore/past-state.ts';
 import { planRestore } from '../../src/streams/backup/restore/restore-plan.ts';
 import { writePast } from '../../src/cli/commands/backup/write-past.ts';
-import { CairnClient, type BatchOperation, type BatchResult } from '../../src/client/index.ts';
+import { CairnClient, type PutOrDelete, type BatchResult } from '../../src/client/index.ts';
 import { startServer } from '../server/api/binary/harness.ts';
 import { compressor, deletion, MemoryBackup, put } from '../streams/backup/backup-fixture.ts';
 
@@ -40,8 +40,8 @@ test('the few keys that are written of a file do not keep that file in memory', 
   const { server } = await startServer(t);
   const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
   t.after(() => client.close());
-  const queued: BatchOperation[] = [];
-  const batch = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+  const queued: PutOrDelete[] = [];
+  const batch = async (operations: readonly PutOrDelete[]): Promise<BatchResult[]> => {
     queued.push(...operations);
     return operations.map(() => ({ revision: 1, deleted: false }));
   };

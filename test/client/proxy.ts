@@ -6,13 +6,15 @@ import type { TestContext } from 'node:test';
 export async function proxy(
   t: TestContext,
   target: () => number,
-): Promise<{ port: number; cut(): void; connections(): number; answeredBytes(): number }> {
+): Promise<{ port: number; cut(): void; dropAnswers(): void; connections(): number; answeredBytes(): number }> {
   const sockets = new Set<net.Socket>();
+  const upstreams = new Set<net.Socket>();
   let accepted = 0;
   let answeredBytes = 0;
   const server = net.createServer((socket) => {
     accepted++;
     const upstream = net.connect(target(), '127.0.0.1');
+    upstreams.add(upstream);
     upstream.on('data', (chunk: Buffer) => (answeredBytes += chunk.length));
     for (const [one, other] of [
       [socket, upstream],
@@ -37,6 +39,8 @@ export async function proxy(
   return {
     port: (server.address() as net.AddressInfo).port,
     cut,
+    // Later connections get their answers.
+    dropAnswers: () => upstreams.forEach((upstream) => upstream.unpipe()),
     connections: () => accepted,
     answeredBytes: () => answeredBytes,
   };

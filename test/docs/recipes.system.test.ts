@@ -37,6 +37,7 @@ interface Recipes {
   addToSet(key: string, member: string): Promise<unknown>;
   removeFromSet(key: string, member: string): Promise<unknown>;
   rename(from: string, to: string): Promise<boolean>;
+  rewrite(prefix: string, change: (value: number) => number): Promise<void>;
   addBandedPoints(name: string, by: number): Promise<void>;
   bandedRankOf(score: number): Promise<number>;
   placeOrder(id: string, order: object): Promise<unknown>;
@@ -350,6 +351,31 @@ test('the job of a crashed worker is due again in a minute', async (t) => {
   assert.equal(await recipes.work(async () => assert.fail('the job is claimed')), false);
   const later = await start(t, CODE.replace('$lte: Date.now()', '$lte: Date.now() + 60_000'));
   assert.equal(await later.recipes.work(async (task) => assert.equal(task, 'crash')), true);
+});
+
+test('a rewrite changes each value once, also a value that another client writes meanwhile', async (t) => {
+  const { cairn, recipes } = await start(t);
+  const keys = upTo(501).map((i) => `file:rewritten:${i}`);
+  await cairn.batch(keys.map((put) => ({ put, value: 1 })));
+  let rival: Promise<unknown> | undefined;
+  await recipes.rewrite('file:rewritten:', (value) => {
+    rival ??= cairn.put(keys[0]!, 7);
+    return 2 * value;
+  });
+  await rival;
+  assert.deepEqual(
+    (await cairn.getMany(keys)).map((entry) => entry!.value),
+    [14, ...Array(500).fill(2)],
+  );
+});
+
+test('a batch with an update needs the right to read its key, and otherwise writes nothing', async (t) => {
+  const dropToken = await guarded.addUser('dropper', { allow: [{ prefix: 'drop:', rights: ['write'] }] });
+  const cairn = node.client(t, { token: dropToken });
+  const puts = upTo(20).map((i) => ({ put: `drop:${i}`, value: i, ifRevision: 0 }));
+  await assert.rejects(cairn.batch([...puts, { patch: 'drop:x', changes: { a: 1 } }]), { code: 'forbidden' });
+  await assert.rejects(cairn.patch('drop:x', { a: 1 }, { returnValue: true }), { code: 'forbidden' });
+  await cairn.batch(puts);
 });
 
 test('the guide to the client lists every method', () => {

@@ -95,6 +95,25 @@ test('updates and appends', async (t) => {
     assert.deepEqual(await stateOf(edge), new Map(CHANGES));
   });
 
+  await t.test('pass through an edge in a batch, and return their value there', async () => {
+    const key = '{etcd}other';
+    const { value, revision } = await edge.client.update(
+      key,
+      { $set: { l: [1, 2] } },
+      { upsert: true, returnValue: true },
+    );
+    assert.deepEqual(value, { l: [1, 2] });
+    const operation = {
+      update: key,
+      changes: { $inc: { 'l.$[x]': 1 } },
+      arrayFilters: [{ x: 2 }],
+      ifRevision: revision,
+    };
+    await edge.client.batch([operation]);
+    await assert.rejects(edge.client.batch([operation]), { name: 'BatchError', message: /expected revision/ });
+    assert.deepEqual((await edge.client.get(key))!.value, { l: [1, 3] });
+  });
+
   await t.test('reach a feed as whole values', async () => {
     type Batch = { data: { changes: { key: string; value: unknown }[] } };
     const changes = () => receiver.received.flatMap(({ body }) => (JSON.parse(body) as Batch).data.changes);

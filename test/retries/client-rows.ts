@@ -48,6 +48,9 @@ export const CLIENT_ROWS: Rows<RealTrial> = {
   'client.delete': once(client((c) => c.delete(KEY))),
   'client.delete (absent key)': once(client((c) => c.delete(KEY), { before: ({ client: c }) => c.delete(KEY) })),
   'client.batch': once(client((c) => c.batch(WRITES))),
+  'client.batch (updates)': once(
+    client((c) => c.batch(KEYS.map((key) => ({ update: key, changes: { $inc: { n: 1 } }, upsert: true })))),
+  ),
   'client.batch (atomic)': once(client((c) => c.batch(WRITES, { atomic: true }))),
   'client.txn': once(client((c) => c.txn({ success: WRITES }))),
   'client.txn (failed comparison)': once(

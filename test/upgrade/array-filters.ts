@@ -1,12 +1,19 @@
-// Below cluster version 22, a selector must never become the name of a member, whichever release gets the request.
+// Below cluster version 22, a selector must never become the name of a member, and a condition in a batch must never be
+// ignored, whichever release gets the request.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { CairnClient } from '../../src/client/index.ts';
 import { TODAY, type Build } from './builds.ts';
 import { nodesOf } from './nodes.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const UPDATE = { $inc: { 'items.$[line].count': 1 } };
 const OPTIONS = { arrayFilters: [{ 'line.sku': 'tea' }] };
+const CONDITIONAL = [
+  { put: 'cart', value: 1, ifRevision: 1 },
+  { delete: 'cart', ifRevision: 1 },
+  { patch: 'cart', changes: { a: 1 } },
+];
 const cartWith = (count: number): object => ({ items: [{ sku: 'tea', count }] });
 
 export async function waitForArrayFilters(t: TestContext, old: Build): Promise<void> {
@@ -22,6 +29,9 @@ export async function waitForArrayFilters(t: TestContext, old: Build): Promise<v
     await assert.rejects(each.update('cart', UPDATE, OPTIONS), refused);
     await assert.rejects(each.update('cart', { $set: { 'new.$[]': 1 } }), refused);
     await assert.rejects(each.txn({ success: [{ update: 'cart', changes: UPDATE, ...OPTIONS }] }), refused);
+    for (const operation of CONDITIONAL) await assert.rejects(each.batch([operation]), /upgrade/);
+    const { value } = await each.update('counter', { $inc: { n: 1 } }, { upsert: true, returnValue: true });
+    assert.deepEqual(value, { n: each === client ? 1 : 2 });
   }
   assert.deepEqual((await client.get('cart'))!.value, cartWith(0));
 
@@ -38,4 +48,17 @@ export async function waitForArrayFilters(t: TestContext, old: Build): Promise<v
   assert.equal(code, 0, err);
   await client.update('cart', UPDATE, OPTIONS);
   assert.deepEqual((await client.get('cart'))!.value, cartWith(1));
+
+  // A follower forwards the largest batch with all its conditions.
+  const puts = Array.from({ length: 10_000 }, (_, i) => ({
+    put: `{many}${i}`,
+    value: i,
+    ifRevision: 0,
+    ttlSeconds: 60,
+  }));
+  for (const [i, name] of NAMES.entries()) {
+    const direct = new CairnClient({ endpoints: [nodes.endpointOf(name)], routing: false });
+    const writing = direct.batch(puts).finally(() => direct.close());
+    await (i === 0 ? writing : assert.rejects(writing, /10000 of 10000 operations failed.*expected an absent key/));
+  }
 }

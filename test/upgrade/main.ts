@@ -90,7 +90,8 @@ describe('releases', { concurrency: 4 }, () => {
   for (const old of built.filter(({ name }) => name === '0.12.0')) {
     test(`the indexes of ${old.name} are converted to order times as instants`, (t) => convertIndexesOfTimes(t, old));
     test(`a truncated log segment is damage once ${old.name} cannot return`, (t) => cutLogAcrossUpgrade(t, old));
-    test(`array filters wait until no node of ${old.name} can return`, (t) => waitForArrayFilters(t, old));
+    test(`array filters and the conditions of batches wait until no node of ${old.name} can return`, (t) =>
+      waitForArrayFilters(t, old));
     test(`the updates of a client of ${old.name} work during an upgrade`, (t) => updateDuringUpgrade(t, old));
     test(`an append beside other hash tags waits until ${old.name} cannot return`, (t) => waitForCheckouts(t, old));
     test(`an update with a run id of ${old.name} changes each key once`, (t) => continueUpdateAcrossUpgrade(t, old));

@@ -1,5 +1,5 @@
 import { CairnError } from '../../../src/base/errors.ts';
-import type { BatchOperation, Command, Outcome } from '../../../src/database/commands/command.ts';
+import type { PlainWrite, Command, Outcome } from '../../../src/database/commands/command.ts';
 import { hashKey, type Key } from '../../../src/database/commands/key.ts';
 import type { Service } from '../../../src/database/service/service.ts';
 import { isUnknown } from '../../../src/database/transactions/prepare-all.ts';
@@ -28,7 +28,7 @@ export class PlainCaller {
 
   round(round: number): void {
     const prefix = `${this.name}:${round}:`;
-    const alone = (put: BatchOperation): Command => put;
+    const alone = (put: PlainWrite): Command => put;
     this.#put(`${prefix}put`, alone);
     this.#put(`${prefix}keyed`, alone, prefix);
     this.#put(`${prefix}batch`, (put) => ({ kind: 'batch', operations: [put] }));
@@ -53,7 +53,7 @@ export class PlainCaller {
       this.problems.push(`${acknowledged} acknowledged and ${unknown} unknown increments have made ${count}`);
   }
 
-  #put(key: string, commandOf: (put: BatchOperation) => Command, idempotencyKey?: string): void {
+  #put(key: string, commandOf: (put: PlainWrite) => Command, idempotencyKey?: string): void {
     const command = commandOf(putOperation(this.#service.partitionCount, key, JSON.stringify(key)));
     this.#write(command, idempotencyKey, (isAcknowledged) => isAcknowledged && this.#stored.push(key));
   }

@@ -2,7 +2,7 @@ import { CairnError } from '../../../src/base/errors.ts';
 import type { Prng } from '../../prng.ts';
 import type {
   Answer,
-  BatchOperation,
+  PlainWrite,
   Command,
   Expiry,
   Patch,
@@ -71,6 +71,13 @@ export class DocumentWrites {
       case 'delete':
         return deletionOf(partitions, key);
       case 'batch': {
+        if (prng.chance(0.3)) {
+          const change = (each: string): Patch => ({
+            ...this.#anyPatch(each),
+            condition: prng.chance(0.3) ? { exists: true } : null,
+          });
+          return { kind: 'batch', operations: distinct.map(change) };
+        }
         const operations = distinct.map((each) => this.#anyBatchOperation(each));
         return { kind: 'batch', operations, mayShare: prng.chance(0.5) };
       }
@@ -94,12 +101,12 @@ export class DocumentWrites {
       : this.#anyBatchOperation(key);
   }
 
-  #anyBatchOperation(key: string): BatchOperation {
+  #anyBatchOperation(key: string): PlainWrite {
     return this.#prng.chance(0.1) ? deletionOf(this.#world.cluster.groups, key) : this.#anyPut(key);
   }
 
   /** A raw value looks like a document, and must match no filter. */
-  #anyPut(key: string): BatchOperation & { readonly kind: 'put' } {
+  #anyPut(key: string): PlainWrite & { readonly kind: 'put' } {
     const prng = this.#prng;
     const contentType = prng.chance(0.05) ? 'text/plain' : '';
     const options = { contentType, ...this.#anyExpiry() };

@@ -205,10 +205,23 @@ export class Rooms {
 
   #update({ room }: Room, update: object): Promise<Answer | CairnError | null> {
     const others = this.#options.prng.chance(0.3) ? this.#elsewhere() : null;
+    if (others === null && this.#options.prng.chance(0.4)) return this.#updateInBatch(room, update);
     return this.#persist(others === null ? 'updates' : 'updates in a transaction', (partitions) => {
       const patch = updateOf(keyOf(room, partitions), update);
       return others === null ? patch : txnOf([], [patch, ...others(partitions)]);
     });
+  }
+
+  /** The other operations of the batch fail by their condition, often in another partition. */
+  async #updateInBatch(room: string, update: object): Promise<Answer | CairnError | null> {
+    const others = this.#elsewhere();
+    const answer = await this.#persist('updates in a batch', (partitions) => {
+      const failing = others(partitions).map(
+        ({ key }) => ({ kind: 'delete', key, condition: { exists: true } }) as const,
+      );
+      return { kind: 'batch', operations: [updateOf(keyOf(room, partitions), update), ...failing] };
+    });
+    return isAnswer(answer) ? answer.results![0]! : answer;
   }
 
   async #compareAcrossPartitions(room: Room): Promise<void> {

@@ -5,11 +5,11 @@
 
 import { overlap, type KeyRange } from '../../base/key-ranges.ts';
 import { found } from '../found.ts';
-import type { BatchOperation } from '../options.ts';
+import type { PutOrDelete } from '../options.ts';
 import type { Appended, RawTxnResult } from '../results.ts';
 import type { BufferedAppend, BufferedUpdate } from './buffered-updates.ts';
 
-export type BufferedWrite = BatchOperation | BufferedUpdate;
+export type BufferedWrite = PutOrDelete | BufferedUpdate;
 
 interface PendingAppend {
   readonly prefix: string;

@@ -27,15 +27,7 @@ import {
 } from '../fields.ts';
 import { found } from '../found.ts';
 import { jsonBytes } from '../json-value.ts';
-import type {
-  FieldsOptions,
-  BatchOperation,
-  CallOptions,
-  Key,
-  KeyList,
-  RangeOptions,
-  ReadOptions,
-} from '../options.ts';
+import type { FieldsOptions, PutOrDelete, CallOptions, Key, KeyList, RangeOptions, ReadOptions } from '../options.ts';
 import type { Appended, Entry, RangeItem, RawEntry, RawRangeItem, RawTxnResult } from '../results.ts';
 import { TransactionRange, type OwnWrite } from './transaction-range.ts';
 import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.ts';
@@ -110,7 +102,7 @@ interface Read {
 
 /** A put or a delete. */
 interface Replacement {
-  readonly operation: BatchOperation;
+  readonly operation: PutOrDelete;
   /** What a later read of this transaction finds. */
   readonly entry: RawEntry | null;
   readonly ttlSeconds?: number | undefined;

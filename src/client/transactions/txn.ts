@@ -21,7 +21,6 @@ import {
   NO_BYTES,
   parsed,
   patchFields,
-  updateFields,
   rawEntry,
   wanted,
 } from '../fields.ts';
@@ -154,20 +153,6 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
     if ('get' in operation) {
       checkMembers(operation, OPERATIONS.get, where);
       return { get: { key: bytesOf(operation.get, `${where}.get`) } };
-    }
-    if ('patch' in operation) {
-      checkMembers(operation, OPERATIONS.patch, where);
-      const { patch, changes } = operation;
-      return {
-        patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, operation, `${where}.changes`) },
-      };
-    }
-    if ('update' in operation) {
-      checkMembers(operation, OPERATIONS.update, where);
-      const { update, changes } = operation;
-      return {
-        patch: { key: bytesOf(update, `${where}.update`), ...updateFields(changes, operation, `${where}.changes`) },
-      };
     }
     if ('touch' in operation) {
       // A missing ttl must be refused too, because the empty patch would change nothing.

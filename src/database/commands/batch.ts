@@ -6,26 +6,31 @@ import {
   type RequestFields,
   type ResponseFields,
 } from '../../encoding/codec/client-protocol.ts';
+import { MAX_WORK_STEPS, WorkBudget } from '../../encoding/json/work-budget.ts';
 import type { RowWriter } from '../../replication/groups/rows.ts';
-import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf, type StaleRows } from './apply-change.ts';
+import { applyChange, dropIfTooLarge, maxChangeBytes } from './apply-change.ts';
 import type { CommandRoute, CommandSpec } from './command-spec.ts';
 import { isNever, type Answer, type Batch, type BatchOperation, type Done, type Outcome, type Put } from './command.ts';
-import { endOf } from './content.ts';
 import { DELETE_SPEC } from './delete.ts';
 import { partsOf, withSender } from './parts.ts';
+import { evaluatePatch, PATCH_SPEC } from './patch.ts';
 import { PUT_SPEC } from './put.ts';
 import { repeatedKeys } from './repeated-keys.ts';
-import { NOT_HERE, type State } from './state.ts';
+import type { NeedsFetch, State } from './state.ts';
 import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge, type WriteLimits } from './write-limits.ts';
 
 type OperationFields = Pick<RequestFields, BatchOperation['kind']>;
 type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>[number];
 
+const SPECS = { put: PUT_SPEC, delete: DELETE_SPEC, patch: PATCH_SPEC };
+
 function specOf({ kind }: BatchOperation): CommandSpec<BatchOperation, OperationFields> {
-  return (kind === 'put' ? PUT_SPEC : DELETE_SPEC) as CommandSpec<BatchOperation, OperationFields>;
+  return (kind === 'put' ? PUT_SPEC : SPECS[kind]) as CommandSpec<BatchOperation, OperationFields>;
 }
 
 export const BATCH_SPEC: CommandSpec<Batch> = {
+  feature: ({ operations }) =>
+    operations.some((each) => isPatch(each) || each.condition !== null) ? 'batch-conditions' : undefined,
   isLong: false,
   addsData: ({ operations }) => operations.some(({ kind }) => kind !== 'delete'),
   keys: ({ operations }) => operations.map(({ key }) => key),
@@ -33,7 +38,7 @@ export const BATCH_SPEC: CommandSpec<Batch> = {
   rights: ({ operations }, user) => firstProblem(operations, (each) => specOf(each).rights(each, user)),
   bytes: ({ operations }) => operations.reduce((sum, each) => sum + specOf(each).bytes(each), 0),
   own: (batch) => ({ ...batch, operations: batch.operations.map((each) => specOf(each).own(each)) }),
-  readsValue: () => false,
+  readsValue: ({ operations }, key) => patchedHashesOf(operations).has(key.hash),
 
   partition({ operations }) {
     const first = operations[0]?.key.partition ?? -1;
@@ -52,35 +57,7 @@ export const BATCH_SPEC: CommandSpec<Batch> = {
 
   evaluate({ operations }, state, limits, revision, rows) {
     if (operations.every(isBlindPut)) return evaluateBlindPuts(operations, state, limits, revision, rows);
-    let isKnown = true;
-    let bytes = 0;
-    const stale: StaleRows[] = [];
-    // The first pass looks at all keys, so that the caller reads all missing ones from disk at
-    // once.
-    const writes = operations.map((operation, i) => {
-      const put = operation.kind === 'put' ? operation : null;
-      const expires = put !== null && !isNever(put.expiry);
-      bytes += maxChangeBytes(operation.key, put, expires);
-      if (put !== null && !expires) return true;
-      const version = state.read(operation.key);
-      stale[i] = staleRowsOf(operation.key, version);
-      if (put === null && version === NOT_HERE) isKnown = false;
-      return put !== null || version !== null;
-    });
-    if (!isKnown) return 'needs-fetch';
-    const violations = operations.map((each) => (each.kind === 'put' ? state.violation(each.key, each) : null));
-    if (bytes > limits.maxEntryBytes) return tooLarge(bytes, limits.maxEntryBytes);
-    const answered = writes.some((isWritten, i) => isWritten && violations[i] === null) ? revision : state.revision;
-    rows.reserve(bytes);
-    const results = operations.map((operation, i) => {
-      const violation = violations[i]!;
-      if (violation !== null) return violation;
-      const put = operation.kind === 'put' ? operation : null;
-      const expiresAt = put === null ? 0 : endOf(put.expiry, revision, state);
-      if (writes[i]!) applyChange(rows, state, operation.key, put, expiresAt, stale[i] ?? null, revision);
-      return put === null ? { revision: answered, deleted: writes[i]! } : { revision: answered };
-    });
-    return dropIfTooLarge(rows, state.indexes, limits.maxEntryBytes) ?? { revision: answered, results };
+    return evaluateEach(operations, state, limits, revision, rows);
   },
 
   encode: ({ operations }) => ({ batch: { operations: operations.map((each) => specOf(each).encode(each)) } }),
@@ -97,8 +74,71 @@ export const BATCH_SPEC: CommandSpec<Batch> = {
   isPlainAnswer: ({ results }) => results!.every((each) => !(each instanceof CairnError) && each.deleted !== false),
 };
 
-function isBlindPut(operation: BatchOperation): operation is BatchOperation & Put {
-  return operation.kind === 'put' && isNever(operation.expiry);
+export function isPatch({ kind }: BatchOperation): boolean {
+  return kind === 'patch';
+}
+
+/** `readsValue` is asked for each key, and must not search all operations each time. */
+const PATCHED_HASHES = new WeakMap<readonly BatchOperation[], ReadonlySet<number>>();
+
+function patchedHashesOf(operations: readonly BatchOperation[]): ReadonlySet<number> {
+  return PATCHED_HASHES.getOrInsertComputed(
+    operations,
+    () => new Set(operations.filter(isPatch).map(({ key }) => key.hash)),
+  );
+}
+
+/** No two operations have the same key, so each is evaluated like a single write. One that fails has written no row. */
+function evaluateEach(
+  operations: readonly BatchOperation[],
+  state: State,
+  limits: WriteLimits,
+  revision: Revision,
+  rows: RowWriter,
+): Outcome | NeedsFetch {
+  const { maxEntryBytes } = limits;
+  let bytes = 0;
+  for (const each of operations) {
+    const put = each.kind === 'put' ? each : null;
+    bytes += maxChangeBytes(each.key, put, put !== null && !isNever(put.expiry));
+  }
+  if (bytes > maxEntryBytes) return tooLarge(bytes, maxEntryBytes);
+  rows.reserve(bytes);
+  const outcomes: Outcome[] = [];
+  let steps = 0;
+  // The loop goes on after a key that is on disk, so that the caller reads all such keys at once.
+  for (const each of operations) {
+    let outcome: Outcome | NeedsFetch;
+    if (each.kind !== 'patch') outcome = specOf(each).evaluate(each, state, limits, revision, rows);
+    else if (steps > MAX_WORK_STEPS || rows.length > maxEntryBytes) {
+      const problem = steps > MAX_WORK_STEPS ? tooMuchPatchWork(maxEntryBytes) : tooLarge(rows.length, maxEntryBytes);
+      rows.clear();
+      state.indexes.dropped();
+      return problem;
+    } else {
+      const budget = new WorkBudget();
+      outcome = evaluatePatch(each, state, limits, revision, rows, budget);
+      steps += budget.steps;
+    }
+    if (outcome !== 'needs-fetch') outcomes.push(outcome);
+  }
+  if (outcomes.length < operations.length) return 'needs-fetch';
+  const answered = rows.count > 0 ? revision : state.revision;
+  const results = outcomes.map((each) =>
+    each instanceof CairnError || each.deleted !== false ? each : { revision: answered, deleted: false },
+  );
+  return dropIfTooLarge(rows, state.indexes, maxEntryBytes) ?? { revision: answered, results };
+}
+
+/** It has `maxEntryBytes`, so that routers split the batch. */
+function tooMuchPatchWork(maxEntryBytes: number): CairnError {
+  const problem = `the patches and updates of one log entry may need at most ${MAX_WORK_STEPS} steps of work`;
+  const extra = { maxEntryBytes, maxSteps: MAX_WORK_STEPS };
+  return new CairnError('too_large', `${problem}; change fewer keys with the same hash tag at once`, { extra });
+}
+
+function isBlindPut(operation: BatchOperation): operation is Put {
+  return operation.kind === 'put' && operation.condition === null && isNever(operation.expiry);
 }
 
 /** The hot path: puts without an expiry need no version, and all that are stored have one answer. */
@@ -166,5 +206,5 @@ function resultFields(outcome: Outcome): ResultFields {
 /** The message has `deleted: false` for a put too, which in an `Answer` would mean that nothing has changed. */
 function resultOf({ kind }: BatchOperation, { error, revision, deleted }: ResultFields): Outcome {
   if (error) return errorFromWire(error);
-  return kind === 'put' ? { revision: revision ?? 0 } : { revision: revision ?? 0, deleted: deleted ?? false };
+  return kind !== 'delete' ? { revision: revision ?? 0 } : { revision: revision ?? 0, deleted: deleted ?? false };
 }

@@ -67,7 +67,10 @@ export interface Batch extends Idempotent {
   readonly mayShare?: boolean;
 }
 
-export type BatchOperation = (Put | Delete) & { readonly condition: null };
+export type BatchOperation = Put | Delete | Patch;
+
+/** Fits a batch and a transaction alike. */
+export type PlainWrite = (Put | Delete) & { readonly condition: null };
 
 /**
  * Deletes those of its keys whose value is not newer than `upTo` (rule

@@ -1,18 +1,20 @@
 import { errorOrThrow, invalidRequest, type CairnError } from '../../base/errors.ts';
+import type { Revision } from '../../base/times.ts';
 import type { RequestFields } from '../../encoding/codec/client-protocol.ts';
 import { OPEN_BRACE } from '../../encoding/codec/json-scan.ts';
 import { parsePatch } from '../../encoding/json/parse-patch.ts';
 import { selectsElements } from '../../encoding/json/update/update-path.ts';
 import { WorkBudget } from '../../encoding/json/work-budget.ts';
+import type { RowWriter } from '../../replication/groups/rows.ts';
 import { applyChange, staleRowsOf } from './apply-change.ts';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.ts';
-import type { Patch, TxnOperation } from './command.ts';
+import type { Outcome, Patch, TxnOperation } from './command.ts';
 import { conditionFields, conditionOf } from './condition.ts';
 import { contentOf, copyValue, expiryOf, patchedContent } from './content.ts';
 import { conditionFailure } from './filter-condition.ts';
 import { copyKey, type Key } from './key.ts';
-import { NOT_HERE } from './state.ts';
-import { keyProblem, valueProblem } from './write-limits.ts';
+import { NOT_HERE, type NeedsFetch, type State } from './state.ts';
+import { keyProblem, valueProblem, type WriteLimits } from './write-limits.ts';
 
 /** In the order of their numbers in proto/client.proto. */
 export const PATCH_FORMATS: readonly Patch['format'][] = ['merge', 'json', 'update'];
@@ -30,30 +32,7 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
     keyProblem(patch.key) ?? valueProblem(patch.patch.length, limits.maxValueBytes, 'patch') ?? upsertProblem(patch),
   readsValue: () => true,
 
-  evaluate(patch, state, limits, revision, rows) {
-    const { key } = patch;
-    const version = state.read(key);
-    if (version === NOT_HERE) return 'needs-fetch';
-    const budget = new WorkBudget();
-    const failure = conditionFailure(patch, version, state, budget);
-    if (failure !== null) return failure;
-    try {
-      const before = version === null ? null : contentOf(version);
-      budget.allowFor(Math.max(before?.value.length ?? 0, patch.patch.length));
-      const parsed = patch.parsed ?? budget.run(() => parsePatch(patch.format, patch.patch));
-      const after = budget.run(() => patchedContent(patch, parsed, before, limits.maxValueBytes));
-      // A patch that only renews the expiry leaves the value as it is.
-      const violation = after.value === before?.value ? null : state.violation(key, after);
-      if (violation !== null) return violation;
-      const expiresAt = expiryOf(after, revision, state);
-      const keepsRest = before?.value[0] === OPEN_BRACE && before.expiresAt === expiresAt;
-      const value = { ...after, madeBy: keepsRest ? parsed : null };
-      applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision);
-      return { revision };
-    } catch (error) {
-      return errorOrThrow(error);
-    }
-  },
+  evaluate: evaluatePatch,
 
   encode: ({ key, patch, format, upsert, expiry, condition }) => ({
     patch: {
@@ -67,6 +46,37 @@ export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
     },
   }),
 };
+
+export function evaluatePatch(
+  patch: Patch,
+  state: State,
+  limits: WriteLimits,
+  revision: Revision,
+  rows: RowWriter,
+  budget: WorkBudget = new WorkBudget(),
+): Outcome | NeedsFetch {
+  const { key } = patch;
+  const version = state.read(key);
+  if (version === NOT_HERE) return 'needs-fetch';
+  const failure = conditionFailure(patch, version, state, budget);
+  if (failure !== null) return failure;
+  try {
+    const before = version === null ? null : contentOf(version);
+    budget.allowFor(Math.max(before?.value.length ?? 0, patch.patch.length));
+    const parsed = patch.parsed ?? budget.run(() => parsePatch(patch.format, patch.patch));
+    const after = budget.run(() => patchedContent(patch, parsed, before, limits.maxValueBytes));
+    // A patch that only renews the expiry leaves the value as it is.
+    const violation = after.value === before?.value ? null : state.violation(key, after);
+    if (violation !== null) return violation;
+    const expiresAt = expiryOf(after, revision, state);
+    const keepsRest = before?.value[0] === OPEN_BRACE && before.expiresAt === expiresAt;
+    const value = { ...after, madeBy: keepsRest ? parsed : null };
+    applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision);
+    return { revision };
+  } catch (error) {
+    return errorOrThrow(error);
+  }
+}
 
 export function hasSelectors(operation: TxnOperation | Patch): boolean {
   return operation.kind === 'patch' && operation.format === 'update' && selectsElements(operation.patch);

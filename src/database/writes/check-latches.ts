@@ -4,7 +4,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { QueueQuota } from '../../ports/queue-pool.ts';
 import { appendsOf, numberedRangeOf } from '../commands/append.ts';
 import { keyName } from '../commands/key.ts';
-import { txnOfWork, workSpecOf, type Work } from './step.ts';
+import { isLongWork, txnOfWork, workSpecOf, type Work } from './step.ts';
 import { keyLocked } from './lock-table.ts';
 import { TimedLatches, type WriteLatches } from './timed-latches.ts';
 
@@ -40,7 +40,7 @@ export class CheckLatches {
   /** Latches `keys` and the keys of `held`. The result replaces `held`. */
   acquire(work: Work, keys: readonly Uint8Array[], held: WriteLatches | null): WriteLatches {
     // A put does not depend on the previous value, so puts share a latch.
-    const isExclusive = workSpecOf(work).isLong;
+    const isExclusive = isLongWork(work);
     const wanted = new Map(held?.request.keys);
     for (const key of latchedKeys(work, keys)) wanted.set(keyName(key), isExclusive);
     if (held !== null && wanted.size === held.request.keys.size) return { request: held.request, acquired: null };

@@ -1,6 +1,7 @@
 // A write whose entry a new leader has discarded is sent to that leader. By then the port has reused the buffers of the
 // request, and a copy of every write would cost time and memory. But the entry of a put or a batch has all its keys and
-// values, so such a command is rebuilt from its entry. Every other command is copied while its buffers are valid.
+// values, so such a command is rebuilt from its entry. Every other command, and a batch with a patch, is copied
+// while its buffers are valid.
 
 import { assert } from '../../base/assert.ts';
 import { NO_BYTES } from '../../base/bytes.ts';
@@ -15,7 +16,7 @@ import { recordPayloadStart } from '../../storage/lsm/record.ts';
 import { USER_DATA } from '../../storage/lsm/row-key.ts';
 import { BATCH_SPEC } from '../commands/batch.ts';
 import { ownCommand } from '../commands/command-table.ts';
-import type { Batch, Command, Delete, Done, Outcome, Put } from '../commands/command.ts';
+import type { Batch, BatchOperation, Command, Done, Outcome, Put } from '../commands/command.ts';
 import { HashedKey } from '../commands/key.ts';
 
 const MAX_KEPT_VALUE_BYTES = 1024;
@@ -43,8 +44,8 @@ function isWhollyInEntry(command: Command, evaluated: Outcome, revision: Revisio
   return command.kind === 'batch' && BATCH_SPEC.isPlainAnswer(evaluated) && command.operations.every(hasOneRow);
 }
 
-function hasOneRow({ key }: Put | Delete): boolean {
-  return etcdKindOf(key.bytes) === null;
+function hasOneRow({ kind, key }: BatchOperation): boolean {
+  return kind !== 'patch' && etcdKindOf(key.bytes) === null;
 }
 
 /** Views of the request would keep it in memory beside its entry, which matters only if its values are large. */
@@ -53,15 +54,15 @@ function withoutLargeValues(command: Put | Batch): Put | Batch {
   return command.operations.some(isLarge) ? { ...command, operations: command.operations.map(withoutBytes) } : command;
 }
 
-function isLarge(operation: Put | Delete): boolean {
+function isLarge(operation: BatchOperation): boolean {
   return operation.kind === 'put' && operation.value.length > MAX_KEPT_VALUE_BYTES;
 }
 
-function withoutBytes<Operation extends Put | Delete>(operation: Operation): Operation {
+function withoutBytes<Operation extends BatchOperation>(operation: Operation): Operation {
   return withBytes(operation, NO_BYTES, NO_BYTES);
 }
 
-function withBytes<Operation extends Put | Delete>(
+function withBytes<Operation extends BatchOperation>(
   operation: Operation,
   bytes: Uint8Array,
   value: Uint8Array,
@@ -73,7 +74,7 @@ function withBytes<Operation extends Put | Delete>(
 /** The operations are the first users' rows of the entry, in their order. Rows of resolved intents may follow. */
 function rebuilt(command: Put | Batch, { data, revision }: Entry): Put | Batch {
   const row = new RowReader().open(data, 0, data.length, revision);
-  const fromNextRow = <Operation extends Put | Delete>(operation: Operation): Operation => {
+  const fromNextRow = <Operation extends BatchOperation>(operation: Operation): Operation => {
     do assert(row.next(), 'a discarded entry has a row for each operation');
     while (row.namespace !== USER_DATA);
     const { keyStart, keyLength, recordStart, recordLength } = row;

@@ -3,6 +3,7 @@ import type { Revision } from '../../base/times.ts';
 import type { Group } from '../../replication/groups/group.ts';
 import type { RowWriter } from '../../replication/groups/rows.ts';
 import type { CommandSpec } from '../commands/command-spec.ts';
+import { isPatch } from '../commands/batch.ts';
 import { specOf } from '../commands/command-table.ts';
 import { TXN_SPEC } from '../commands/txn.ts';
 import type { Command, Outcome, Txn } from '../commands/command.ts';
@@ -123,6 +124,11 @@ const STEP: WorkSpec = {
 
 /** Matching a large value can take as long as patching it. */
 const FILTERED_DELETE: WorkSpec = { ...specOf({ kind: 'delete' }), isLong: true };
+
+/** Whether the work may compute new values from stored ones. */
+export function isLongWork(work: Work): boolean {
+  return work.kind === 'batch' ? work.operations.some(isPatch) : workSpecOf(work).isLong;
+}
 
 export function workSpecOf(work: Work): WorkSpec {
   if (work.kind === 'delete' && hasFilter(work)) return FILTERED_DELETE;

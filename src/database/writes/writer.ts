@@ -49,7 +49,7 @@ import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.ts'
 import { PatchAdmission } from './patch-admission.ts';
 import { RangeCheck } from './range-check.ts';
 import { SessionOrder, type QueuedWrite, type TurnEnd } from './session-order.ts';
-import { addsData, changesUserKeysAnew, workSpecOf, type Work } from './step.ts';
+import { addsData, changesUserKeysAnew, isLongWork, workSpecOf, type Work } from './step.ts';
 import type { WriteLatches } from './timed-latches.ts';
 import type { ValueValidator } from './value-validator.ts';
 
@@ -211,7 +211,7 @@ export class Writer {
   }
 
   #lacksTime(work: Work): boolean {
-    const isLong = work.kind === 'batch' ? this.#wasBatchLong : workSpecOf(work).isLong;
+    const isLong = isLongWork(work) || (work.kind === 'batch' && this.#wasBatchLong);
     return isLong && !this.#patches.hasTime;
   }
 
@@ -338,7 +338,7 @@ export class Writer {
   #evaluate(group: Group, work: Work, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
     const state = this.#state;
     const { limits } = this;
-    const { isLong } = workSpecOf(work);
+    const isLong = isLongWork(work);
     let outcome: Outcome | NeedsFetch;
     const isBatch = work.kind === 'batch';
     const stepsBefore = isBatch ? spentSteps() : 0;
@@ -347,7 +347,7 @@ export class Writer {
     else if (work.retry === undefined) outcome = specOf(work).evaluate(work, state, limits, revision, rows);
     else outcome = this.idempotency.evaluate(work, work.retry, { group, state, limits, revision, rows });
     if (isBatch) this.#wasBatchLong = spentSteps() - stepsBefore > LONG_BATCH_STEPS;
-    if (isBatch ? this.#wasBatchLong : isLong) this.#patches.endEvaluation();
+    if (isLong || (isBatch && this.#wasBatchLong)) this.#patches.endEvaluation();
     return outcome;
   }
 
@@ -455,7 +455,7 @@ export class Writer {
     }
     // The evaluation of an etcd write asks for only a few values at a time.
     let roomBytes = work.kind === 'etcd' ? Infinity : this.#maxFetchedBytes;
-    if (work.kind === 'txn' && work.memory === undefined)
+    if (work.kind === 'txn' ? work.memory === undefined : work.kind === 'batch' && isLongWork(work))
       fetched.memory ??= new ResponseMemory(this.#memory.share('response'));
     const { memory } = fetched;
     await Promise.all(
@@ -573,8 +573,7 @@ function maxIndexRowsOf({ kind }: Work): number {
  * take a millisecond.
  */
 function checkStepsOf(work: Work): number {
-  if (workSpecOf(work).isLong) return 200_000;
-  return work.kind === 'batch' ? Math.max(20_000, 50 * work.operations.length) : 20_000;
+  return Math.max(isLongWork(work) ? 200_000 : 20_000, work.kind === 'batch' ? 50 * work.operations.length : 0);
 }
 
 /**

@@ -10,8 +10,8 @@ export const PROTOCOL_MAJOR = 1;
 export const PROTOCOL_MINOR = 19;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
-/** A batch of 10,000 puts has up to 80,000 fields. */
-const MAX_REQUEST_FIELDS = 100_000;
+/** A batch of 10,000 operations with conditions has up to 120,000 fields. */
+const MAX_REQUEST_FIELDS = 130_000;
 
 /**
  * The largest part of a watch. A part may end with an event that has two values of the largest

@@ -6,7 +6,7 @@ import { EXPIRIES, USER_DATA } from '../../../src/storage/lsm/row-key.ts';
 import { RowReader, RowWriter } from '../../../src/replication/groups/rows.ts';
 import { storedVersion } from '../../../src/database/reads/record-view.ts';
 import type {
-  BatchOperation,
+  PlainWrite,
   Command,
   Compare,
   CompareOperator,
@@ -130,7 +130,7 @@ function commandOf([kind, ...words]: readonly string[]): Command {
     return { kind: 'deleteUnchanged', keys, upTo: Number(words[0]) };
   }
   if (kind !== 'batch') return single([kind!, ...words]) as Put | Delete | Patch;
-  return { kind, operations: listOf(words).map((operation) => single(operation) as BatchOperation) };
+  return { kind, operations: listOf(words).map((operation) => single(operation) as PlainWrite) };
 }
 
 /** `when COMPARE + COMPARE then OPERATION + OPERATION else OPERATION`. Each part may be missing. */

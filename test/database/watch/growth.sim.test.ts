@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.ts';
 import type { KeyRange } from '../../../src/base/key-ranges.ts';
-import type { BatchOperation } from '../../../src/database/commands/command.ts';
+import type { PlainWrite } from '../../../src/database/commands/command.ts';
 import { peerWire } from '../../../src/encoding/codec/peer-protocol.ts';
 import { CHANGES } from '../../../src/database/watch/changes-rpc.ts';
 import type { WatchOptions } from '../../../src/database/watch/watches.ts';
@@ -52,11 +52,11 @@ class World {
     return () => spies.reduce((sum, { mock }) => sum + mock.callCount(), 0);
   }
 
-  put(key: string, value = '1'): BatchOperation {
+  put(key: string, value = '1'): PlainWrite {
     return putOperation(this.node.service.partitionCount, key, value);
   }
 
-  async write(operations: readonly BatchOperation[], perBatch: number): Promise<void> {
+  async write(operations: readonly PlainWrite[], perBatch: number): Promise<void> {
     for (let i = 0; i < operations.length; i += perBatch) {
       let left = operations.slice(i, i + perBatch);
       // The log is small, and full now and then.

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { Prng } from '../../../sim/prng.ts';
 import { SimMachine } from '../../../sim/sim-machine.ts';
 import { batch, deletionOf, keyed, named, putOf, putOperation, write, written } from '../../../sim/writing.ts';
-import type { BatchOperation, Compare, TxnOperation } from '../../../src/database/commands/command.ts';
+import type { PlainWrite, Compare, TxnOperation } from '../../../src/database/commands/command.ts';
 import { maxPartReadBytes } from '../../../src/database/commands/effort.ts';
 import { hashKey } from '../../../src/database/commands/key.ts';
 import { SimNode } from '../../server/node/sim-node.ts';
@@ -29,7 +29,7 @@ async function txnCode(sim: SimNode, success: readonly TxnOperation[], compares:
   return written(await sim.run(write(sim.node.service, { kind: 'txn', compares, success, failure: [] }))).code;
 }
 
-async function batchCodes(sim: SimNode, operations: readonly BatchOperation[]): Promise<string[]> {
+async function batchCodes(sim: SimNode, operations: readonly PlainWrite[]): Promise<string[]> {
   return [...new Set((await sim.run(batch(sim.node.service, operations))).map(({ code }) => code))];
 }
 
@@ -64,7 +64,7 @@ test('a batch whose indexes need too much work is split, unless its keys have on
     while ((await sim.run(indexes.get(name))).readyPartitions === 0) await sim.machine.scheduler.runFor(20);
   }
   const value = JSON.stringify({ bits: times(100_000, (i) => i & 1) });
-  const puts = (prefix: string): BatchOperation[] => times(8, (i) => putOperation(1, `${prefix}${i}`, value));
+  const puts = (prefix: string): PlainWrite[] => times(8, (i) => putOperation(1, `${prefix}${i}`, value));
   assert.deepEqual(await batchCodes(sim, puts('k{tag}')), ['too_large']);
   assert.equal(await txnCode(sim, puts('k')), 'too_large');
   assert.equal(indexes.stats.rowsWritten, 0);
@@ -87,7 +87,7 @@ test('a transaction whose index rows exceed an entry is rejected, and changes no
 
 test('a batch whose expiry rows exceed an entry is written', async (t) => {
   const sim = await started(t);
-  const expiring = times(2200, (i) => putOf(1, `${i}`.padEnd(4096), '1', { ttlSeconds: 60 }) as BatchOperation);
+  const expiring = times(2200, (i) => putOf(1, `${i}`.padEnd(4096), '1', { ttlSeconds: 60 }) as PlainWrite);
   assert.deepEqual(await batchCodes(sim, expiring), ['ok']);
 });
 

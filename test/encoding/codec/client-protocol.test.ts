@@ -61,12 +61,13 @@ test('unknown fields are skipped and not kept', () => {
   assert.deepEqual(Object.keys(request), ['id']);
 });
 
-test('a request of more than 100,000 fields is a protocol error, the largest batch is none', () => {
+test('a request of more than 130,000 fields is a protocol error, the largest batch is none', () => {
   const key = Uint8Array.of(1);
-  const put = { key, value: key, contentType: 'a', ttlSeconds: 1, fractionalTtlSeconds: 1, expiresAtMs: 1 };
+  const condition = { revisions: [1], exists: true, absent: true, unchangedSince: 1 };
+  const put = { key, value: key, contentType: 'a', fractionalTtlSeconds: 1, expiresAtMs: 1, condition };
   const batch = encodeRequestFrame({ id: 1, batch: { operations: Array.from({ length: 10_000 }, () => ({ put })) } });
   assert.equal(decodeRequest(batch, FRAME_HEADER_BYTES, batch.length).batch!.operations!.length, 10_000);
-  const keys = Array.from({ length: 100_000 }, () => new Uint8Array(0));
+  const keys = Array.from({ length: 130_000 }, () => new Uint8Array(0));
   const bomb = encodeRequestFrame({ id: 1, multiGet: { keys } });
   assert.throws(() => decodeRequest(bomb, FRAME_HEADER_BYTES, bomb.length), isProtocolError);
 });

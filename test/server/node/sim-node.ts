@@ -2,7 +2,7 @@ import type { NodeOptions } from '../../../src/server/node/node-options.ts';
 import { openNode, type Node } from '../../../src/server/node/node.ts';
 import type { NodeService } from '../../../src/database/service/node-service.ts';
 import type { Condition } from '../../../src/database/commands/condition.ts';
-import type { BatchOperation } from '../../../src/database/commands/command.ts';
+import type { PlainWrite } from '../../../src/database/commands/command.ts';
 import { hashKey } from '../../../src/database/commands/key.ts';
 import type { SimMachine } from '../../../sim/sim-machine.ts';
 import { aloneOn } from './alone.ts';
@@ -52,7 +52,7 @@ export class SimNode {
     return remove(new LocalOnly(this.service), name, condition);
   }
 
-  batch(operations: readonly BatchOperation[]): Promise<readonly Written[]> {
+  batch(operations: readonly PlainWrite[]): Promise<readonly Written[]> {
     return batch(new LocalOnly(this.service), operations);
   }
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchOperation } from '../../../src/database/commands/command.ts';
+import type { PlainWrite } from '../../../src/database/commands/command.ts';
 import { batch, deletionOf, putOperation, type Written } from '../../../sim/writing.ts';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 
 const GROUPS = 4;
 
-function put(key: string, value: number): BatchOperation {
+function put(key: string, value: number): PlainWrite {
   return putOperation(GROUPS, key, String(value));
 }
 
@@ -14,7 +14,7 @@ test('Rule shared-entries-change-nothing: batches of one turn share a revision u
   const world = new StagedCluster(1, { nodes: 1, groups: GROUPS });
   await world.start();
   const host = world.cluster.hosts[0]!;
-  const together = (...lists: BatchOperation[][]): Promise<(readonly Written[])[]> =>
+  const together = (...lists: PlainWrite[][]): Promise<(readonly Written[])[]> =>
     world.run(Promise.all(lists.map((operations) => batch(host.running!.node.service, operations, true))));
   const [a, b, absent] = world.keysOf(0, 3) as [string, string, string];
   const [contended] = world.keysOf(1, 1) as [string];

@@ -4,7 +4,7 @@ import type { Host } from '../../../sim/cluster/host.ts';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.ts';
 import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../../sim/writing.ts';
 import { CairnError } from '../../../src/base/errors.ts';
-import type { Answer, BatchOperation, Command, Outcome, Sender } from '../../../src/database/commands/command.ts';
+import type { Answer, PlainWrite, Command, Outcome, Sender } from '../../../src/database/commands/command.ts';
 import { hashKey } from '../../../src/database/commands/key.ts';
 import type { Service } from '../../../src/database/service/service.ts';
 import type { Work } from '../../../src/database/writes/step.ts';
@@ -59,7 +59,7 @@ class World extends StagedCluster {
 
 const serviceOf = (host: Host) => host.running!.node.service;
 const keyOf = (key: string) => hashKey(Buffer.from(key), 1);
-const batchOf = (...operations: BatchOperation[]): Command => ({ kind: 'batch', operations });
+const batchOf = (...operations: PlainWrite[]): Command => ({ kind: 'batch', operations });
 
 function incrementOf(key: string): Command {
   return { kind: 'txn', compares: [], success: [{ kind: 'increment', key: keyOf(key), path: '', by: 1 }], failure: [] };

@@ -1,7 +1,7 @@
 import { compareBytes } from '../../../base/bytes.ts';
 import { ClientError, ConflictError } from '../../../client/errors.ts';
 import { epochMsOf } from '../../../client/fields.ts';
-import type { BatchOperation, BatchResult, CairnClient, Key } from '../../../client/index.ts';
+import type { PutOrDelete, BatchResult, CairnClient, Key } from '../../../client/index.ts';
 import type { PastValue } from '../../../streams/backup/format/file-reader.ts';
 import type { KeyspaceRestore } from '../etcd/keyspace-restore.ts';
 import type { BatchWriter } from '../transfer/operation-sender.ts';
@@ -26,10 +26,10 @@ export class KeyCount {
 }
 
 type Kind = 'written' | 'deleted' | 'same' | 'changed';
-export type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
+export type Put = Extract<PutOrDelete, { readonly bytes: Uint8Array }>;
 type EtcdPut = PastValue & { readonly put: Uint8Array };
 
-export function isEtcdPut(operation: BatchOperation): operation is EtcdPut {
+export function isEtcdPut(operation: PutOrDelete): operation is EtcdPut {
   return 'etcd' in operation;
 }
 
@@ -39,7 +39,7 @@ export interface ConditionalOptions {
   /** A dry run only counts. */
   readonly isDry: boolean;
   /** Tells a dry run the error that a write would end with. */
-  readonly predictError?: ((operation: BatchOperation) => Promise<ClientError | null>) | undefined;
+  readonly predictError?: ((operation: PutOrDelete) => Promise<ClientError | null>) | undefined;
   readonly keyspace?: Pick<KeyspaceRestore, 'put'> | undefined;
 }
 
@@ -53,7 +53,7 @@ export class ConditionalWrites implements BatchWriter {
   readonly changed = new KeyCount();
   readonly #client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>;
   readonly #options: ConditionalOptions;
-  readonly #nowRevisions = new WeakMap<BatchOperation, number>();
+  readonly #nowRevisions = new WeakMap<PutOrDelete, number>();
 
   constructor(client: Pick<CairnClient, 'getRaw' | 'versionsRaw' | 'putRaw' | 'delete'>, options: ConditionalOptions) {
     this.#client = client;
@@ -63,15 +63,15 @@ export class ConditionalWrites implements BatchWriter {
   /**
    * Must be called before `batch`, with the key's revision in the cluster. An absent key has the default, 0.
    */
-  expect(operation: BatchOperation, nowRevision: number): void {
+  expect(operation: PutOrDelete, nowRevision: number): void {
     this.#nowRevisions.set(operation, nowRevision);
   }
 
-  batch(operations: readonly BatchOperation[]): Promise<BatchResult[]> {
+  batch(operations: readonly PutOrDelete[]): Promise<BatchResult[]> {
     return Promise.all(operations.map((operation) => this.#write(operation)));
   }
 
-  async #write(operation: BatchOperation): Promise<BatchResult> {
+  async #write(operation: PutOrDelete): Promise<BatchResult> {
     const key = 'delete' in operation ? operation.delete : operation.put;
     const ifRevision = this.#nowRevisions.get(operation) ?? 0;
     const isDelete = 'delete' in operation;
@@ -86,7 +86,7 @@ export class ConditionalWrites implements BatchWriter {
     return { revision: ifRevision, deleted: isDelete };
   }
 
-  async #carryOut(operation: BatchOperation, ifRevision: number): Promise<Kind> {
+  async #carryOut(operation: PutOrDelete, ifRevision: number): Promise<Kind> {
     const { isDry, predictError, keyspace } = this.#options;
     if (keyspace !== undefined && isEtcdPut(operation)) {
       const kind = await keyspace.put(operation.put, operation);

@@ -11,7 +11,7 @@ import type { PastSettings } from '../../../streams/backup/restore/past-settings
 import type { Violation } from '../../../base/errors.ts';
 import { parseJsonText } from '../../../base/parse-json.ts';
 import { AuthError, clientError, SchemaError, type ClientError } from '../../../client/errors.ts';
-import type { BatchOperation, BatchResult } from '../../../client/index.ts';
+import type { PutOrDelete, BatchResult } from '../../../client/index.ts';
 import { schemaJobs } from '../../../encoding/json/schema/jobs.ts';
 import { violationError } from '../../../database/schemas/prefix-rule.ts';
 import { messageOf } from '../../exit-code.ts';
@@ -53,7 +53,7 @@ export class SchemaGate {
 
   /** Wraps a writer. If a schema rejects a write and may be relaxed, the write is repeated. */
   wrap(writer: BatchWriter): BatchWriter {
-    const send = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    const send = async (operations: readonly PutOrDelete[]): Promise<BatchResult[]> => {
       const results = await writer.batch(operations);
       await this.#interruption;
       return results;

@@ -3,7 +3,7 @@ import { differences, type Difference } from '../../../streams/backup/restore/di
 import type { PastState } from '../../../streams/backup/restore/past-state.ts';
 import { putSpans, tryBatch } from '../../../client/bulk.ts';
 import type { ClientError } from '../../../client/errors.ts';
-import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.ts';
+import type { PutOrDelete, BatchResult, CairnClient } from '../../../client/index.ts';
 import { NotServingError } from '../../exit-code.ts';
 import type { KeyspaceRestore } from '../etcd/keyspace-restore.ts';
 import { keyBytesOf, OperationSender, type BatchWriter, type Line } from '../transfer/operation-sender.ts';
@@ -62,7 +62,7 @@ export async function writeDifferences(
   options: WriteOptions,
 ): Promise<Written> {
   const { beganAt, isSameCluster, isDry, gate, keyspace, progress } = options;
-  const predictError = (operation: BatchOperation): Promise<ClientError | null> => refusalOf(operation, options);
+  const predictError = (operation: PutOrDelete): Promise<ClientError | null> => refusalOf(operation, options);
   const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry, predictError, keyspace });
   const isPlain = beganAt === null && !isDry;
 
@@ -100,7 +100,7 @@ export async function writeDifferences(
 
 /** Writes without conditions. Puts of JSON skip the client's checks of options and of duplicate keys. */
 function plainWriter(client: CairnClient, etcdWrites: ConditionalWrites): BatchWriter {
-  const write = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+  const write = (operations: readonly PutOrDelete[]): Promise<BatchResult[]> => {
     const puts = operations.map(spansOfOperation);
     return puts.every((put) => put !== null) ? putSpans(client, puts) : tryBatch(client, operations);
   };
@@ -116,7 +116,7 @@ function plainWriter(client: CairnClient, etcdWrites: ConditionalWrites): BatchW
 }
 
 /** The error that an operation would end with. A delete needs the same rights as an empty put. */
-async function refusalOf(operation: BatchOperation, { probe, gate }: WriteOptions): Promise<ClientError | null> {
+async function refusalOf(operation: PutOrDelete, { probe, gate }: WriteOptions): Promise<ClientError | null> {
   if ('delete' in operation) return probe?.refusal({ put: operation.delete, bytes: new Uint8Array(0) }) ?? null;
   // The nodes have checked the size of an etcd key already, by the limits of the keyspace.
   if (isEtcdPut(operation)) return gate?.predictError(operation) ?? null;
@@ -162,7 +162,7 @@ function copyOf({ key, revision, value }: PastItem): PastItem {
   return { key: Buffer.from(key), revision, value: value && { ...value, bytes: Buffer.from(value.bytes) } };
 }
 
-function operationOf({ key, value }: PastItem): BatchOperation {
+function operationOf({ key, value }: PastItem): PutOrDelete {
   if (value === null) return { delete: key };
   if (value.etcd !== undefined) return { put: key, ...value };
   const { bytes, contentType, expiresAt } = value;

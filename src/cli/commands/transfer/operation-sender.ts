@@ -2,7 +2,7 @@ import { DISCARDED_WRITE_MESSAGE } from '../../../base/errors.ts';
 import { xxHash32 } from '../../../base/hash.ts';
 import { partitionOf } from '../../../base/placement.ts';
 import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.ts';
-import type { BatchOperation, BatchResult } from '../../../client/index.ts';
+import type { PutOrDelete, BatchResult } from '../../../client/index.ts';
 import type { PutSpans } from '../../../encoding/codec/client-hot-codec.ts';
 import { messageOf } from '../../exit-code.ts';
 import { PlainLine, spansOf } from './plain-line.ts';
@@ -12,7 +12,7 @@ export type { Line };
 
 export interface BatchWriter {
   /** Unlike the client's method, this one returns the errors of single operations among the results. */
-  batch(operations: readonly BatchOperation[]): Promise<BatchResult[]>;
+  batch(operations: readonly PutOrDelete[]): Promise<BatchResult[]>;
   /** Works like `batch`, and costs less. */
   putSpans?(puts: readonly PutSpans[]): Promise<BatchResult[]>;
 }
@@ -241,7 +241,7 @@ function exceedsEntry({ error }: BatchResult): boolean {
   return error?.code === 'too_large' && ('maxIndexRows' in error.extra || 'maxEntryBytes' in error.extra);
 }
 
-export function keyBytesOf(operation: BatchOperation): Buffer {
+export function keyBytesOf(operation: PutOrDelete): Buffer {
   const key = 'delete' in operation ? operation.delete : operation.put;
   return Buffer.isBuffer(key) ? key : Buffer.from(key);
 }

@@ -1,4 +1,4 @@
-import type { BatchOperation } from '../../../client/index.ts';
+import type { PutOrDelete } from '../../../client/index.ts';
 import type { PutSpans } from '../../../encoding/codec/client-hot-codec.ts';
 import type { Line } from './request-queue.ts';
 
@@ -27,7 +27,7 @@ export class PlainLine implements Line, PutSpans {
     this.valueLength = spans.valueLength;
   }
 
-  get operation(): BatchOperation {
+  get operation(): PutOrDelete {
     const chunk = Buffer.from(this.key.buffer, this.key.byteOffset, this.key.length);
     return {
       put: chunk.toString('latin1', this.keyStart, this.keyStart + this.keyLength),
@@ -49,7 +49,7 @@ export function spansOf(lines: readonly Line[]): PutSpans[] | null {
 }
 
 /** Null unless the operation is a put of JSON without expiry. */
-export function spansOfOperation(operation: BatchOperation): PutSpans | null {
+export function spansOfOperation(operation: PutOrDelete): PutSpans | null {
   if (!('bytes' in operation) || operation.contentType !== 'application/json') return null;
   const { put, bytes: value, ttlSeconds, expiresAt } = operation;
   if (ttlSeconds !== undefined || expiresAt !== undefined || put.length === 0 || value.length === 0) return null;

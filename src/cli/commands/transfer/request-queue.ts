@@ -4,14 +4,14 @@
  * and their lines are regrouped by partition: each request then makes a few large entries. A request
  * that need not wait stays as it is.
  */
-import type { BatchOperation } from '../../../client/index.ts';
+import type { PutOrDelete } from '../../../client/index.ts';
 
 /** An operation of an input, with the number and the length of its line. */
 export interface Line {
   /** An import skips this line (import/expired-items.ts). */
   readonly isExpired?: true;
   readonly number: number;
-  readonly operation: BatchOperation;
+  readonly operation: PutOrDelete;
   readonly bytes: number;
 }
 

@@ -8,7 +8,7 @@ import type { Projection } from '../../../encoding/json/query/projection.ts';
 import { answerFields } from '../../../database/commands/command-codec.ts';
 import { primaryPartitionOf } from '../../../database/commands/command-table.ts';
 import type { Answer, Command, Done, Outcome, Txn } from '../../../database/commands/command.ts';
-import { hashKey } from '../../../database/commands/key.ts';
+import { copyKey, hashKey, type Key } from '../../../database/commands/key.ts';
 import { plainPut } from '../../../database/commands/put.ts';
 import { isReadOnly } from '../../../database/commands/txn.ts';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.ts';
@@ -18,6 +18,7 @@ import type { MemoryShare } from '../../../ports/memory-budget.ts';
 import type { Recipient } from '../../../ports/response-memory.ts';
 import { isLarge, sendLargeVersion, sendReadOnlyTxn } from '../budgeted-reads.ts';
 import { projectedGet } from '../projected-reads.ts';
+import { writtenVersion } from '../written-version.ts';
 import {
   clientName,
   idempotent,
@@ -108,17 +109,27 @@ export class UnaryRequests {
     const { id } = request;
     if (command.kind === 'txn' && isReadOnly(command)) return this.#readTxn(sink, id, command);
     const { kind } = command;
+    const returnedKey = command.kind === 'patch' && returnsValues === true ? copyKey(command.key) : null;
     const call = returnsValues === true ? 'read' : 'write';
     sink.began(call, kind === 'batch' ? -1 : primaryPartitionOf(command));
     this.#execute(sink, id, command, (outcome) => {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
+      else if (returnedKey !== null)
+        trackRead(sink, id, returnedKey.partition, this.#answerWithValue(sink, id, returnedKey, outcome));
       else if (kind === 'put' || kind === 'patch') sink.answerPut(id, outcome.revision);
       else {
         if (kind === 'batch') sink.reportParts?.(id, outcome.results!);
         sink.answer(answerFields(kind, withRefused(outcome, refused), id));
       }
     });
+  }
+
+  /** The write has succeeded, so the response is never an error. The client reads a value that the response lacks. */
+  async #answerWithValue(sink: AnswerSink, id: number, key: Key, { revision }: Answer): Promise<void> {
+    const version = await writtenVersion(this.service, key, revision, sink).catch(() => null);
+    if (version === null || isLarge(version)) sink.answerPut(id, revision);
+    else sink.answer({ id, put: { revision, stored: versionFields(version) } });
   }
 
   #execute(sink: AnswerSink, id: number, command: Command, done: Done): void {

@@ -1,6 +1,8 @@
 import { invalidRequest, CairnError } from '../../../base/errors.ts';
 import type { BatchOperation, Command, Outcome } from '../../../database/commands/command.ts';
+import { conditionOf } from '../../../database/commands/condition.ts';
 import { hashKey, type Key } from '../../../database/commands/key.ts';
+import { patchOf, upsertProblem } from '../../../database/commands/patch.ts';
 import { putOf } from '../../../database/commands/put.ts';
 import { tooManyKeys } from '../../../database/commands/write-limits.ts';
 import { Literal, type ByteWriter } from '../../../encoding/codec/items/byte-writer.ts';
@@ -35,6 +37,7 @@ import {
   type Schema,
 } from './openapi-parts.ts';
 import type { HttpOperation, Operation } from './operation.ts';
+import { patchProblem } from './patch.ts';
 import { putProblem } from './put.ts';
 
 const QUOTE = new Literal('"');
@@ -180,10 +183,10 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
   const refusedKeys: { readonly key: Key }[] = [];
   for (let position = 0; position < fields.length; position++) {
     const each = fields[position]!;
-    const problem = operationProblem(each, checks) ?? conditionProblem(each);
-    const key = hashKey((each.put ?? each.delete)?.key ?? NO_BYTES, checks.partitionCount);
+    const key = hashKey((each.put ?? each.delete ?? each.patch)?.key ?? NO_BYTES, checks.partitionCount);
+    const problem = operationProblem(key, each, checks);
     if (problem === null) {
-      operations.push(each.put ? (putOf(key, each.put) as BatchOperation) : { kind: 'delete', key, condition: null });
+      operations.push(operationOf(key, each));
       continue;
     }
     refused.set(position, problem);
@@ -193,15 +196,22 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
   return { command: { kind: 'batch', operations }, refused };
 }
 
-function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
+function operationProblem(
+  key: Key,
+  { put, delete: deletion, patch }: OperationFields,
+  checks: CommandChecks,
+): CairnError | null {
+  if ((put ?? deletion ?? patch)?.condition?.orFilter)
+    return invalidRequest('a condition in a batch cannot have or_filter');
   if (put) return putProblem(put, checks);
   if (deletion) return deleteProblem(deletion);
-  return invalidRequest('each operation of a batch must be a put or a delete');
+  if (patch) return patchProblem(patch, checks) ?? upsertProblem(patchOf(key, patch));
+  return invalidRequest('each operation of a batch must be a put, a delete or a patch');
 }
 
-function conditionProblem({ put, delete: deletion }: OperationFields): CairnError | null {
-  if (!(put ?? deletion)!.condition) return null;
-  return invalidRequest('a batch does not support conditions: use single requests');
+function operationOf(key: Key, { put, delete: deletion, patch }: OperationFields): BatchOperation {
+  if (put) return putOf(key, put);
+  return patch ? patchOf(key, patch) : { kind: 'delete', key, condition: conditionOf(deletion!.condition) };
 }
 
 /**

@@ -103,7 +103,10 @@ export const PATCH: Operation<'patch'> = {
     ...ONE_KEY_REQUEST,
     decode(fields, checks) {
       throwIf(patchProblem(fields, checks));
-      return { command: patchOf(hashKey(fields.key!, checks.partitionCount), fields) };
+      return {
+        command: patchOf(hashKey(fields.key!, checks.partitionCount), fields),
+        returnsValues: fields.returnValue === true,
+      };
     },
   }),
 };

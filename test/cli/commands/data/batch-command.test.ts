@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.ts';
+import { UnavailableError, type PutOrDelete, type BatchResult } from '../../../../src/client/index.ts';
 import { OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.ts';
 import { startServer } from '../../../server/api/binary/harness.ts';
 import { runCli, type Ran } from '../../run-cli.ts';
@@ -191,7 +191,7 @@ test('with --atomic a wrong line is named and nothing is written', async (t) => 
 test('a later line of a key waits for the request with an earlier one', async () => {
   const asked: { readonly keys: unknown[]; readonly answer: (results: BatchResult[]) => void }[] = [];
   const client = {
-    batch: (operations: readonly BatchOperation[]) =>
+    batch: (operations: readonly PutOrDelete[]) =>
       new Promise<BatchResult[]>((answer) => {
         asked.push({
           keys: operations.map((operation) => ('put' in operation ? operation.put : operation.delete)),
@@ -243,7 +243,7 @@ test('a node that has too much to do gets the same lines again, and nothing coun
   const asked: number[] = [];
   const busy = new UnavailableError('overloaded', 'writes wait', 'not_executed');
   const client = {
-    batch(operations: readonly BatchOperation[]): Promise<BatchResult[]> {
+    batch(operations: readonly PutOrDelete[]): Promise<BatchResult[]> {
       asked.push(operations.length);
       const late = new UnavailableError('unavailable', 'no answer in time', 'not_executed', { cause: busy });
       if (asked.length === 1) return Promise.reject(late);

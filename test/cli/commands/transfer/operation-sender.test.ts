@@ -6,22 +6,22 @@ import { xxHash32 } from '../../../../src/base/hash.ts';
 import { partitionOf } from '../../../../src/base/placement.ts';
 import { keyBytesOf, OperationSender } from '../../../../src/cli/commands/transfer/operation-sender.ts';
 import { clientError } from '../../../../src/client/errors.ts';
-import { UnavailableError, type BatchOperation, type BatchResult } from '../../../../src/client/index.ts';
+import { UnavailableError, type PutOrDelete, type BatchResult } from '../../../../src/client/index.ts';
 import { entryProblem, valueProblem } from '../../../../src/database/commands/write-limits.ts';
 
 interface Asked {
-  readonly operations: readonly BatchOperation[];
+  readonly operations: readonly PutOrDelete[];
   readonly answer: (result?: BatchResult) => void;
 }
 
 /** The value of each put is the number of its line. */
-function numberOf(operation: BatchOperation): number {
+function numberOf(operation: PutOrDelete): number {
   return (operation as { readonly value: number }).value;
 }
 
 function senderOf(batchSize: number, parallel: number): { sender: OperationSender; asked: Asked[] } {
   const asked: Asked[] = [];
-  const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> =>
+  const batch = (operations: readonly PutOrDelete[]): Promise<BatchResult[]> =>
     new Promise((resolve) => {
       asked.push({
         operations,
@@ -108,7 +108,7 @@ test('lines that a new leader has discarded are sent again, unless their outcome
   ] as const) {
     const error = new UnavailableError('unavailable', message, outcome);
     const sent: number[][] = [];
-    const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    const batch = (operations: readonly PutOrDelete[]): Promise<BatchResult[]> => {
       sent.push(operations.map(numberOf));
       return Promise.resolve(operations.map((_, i) => (i === 1 ? { error } : { revision: 1, deleted: false })));
     };
@@ -124,7 +124,7 @@ test('lines that a new leader has discarded are sent again, unless their outcome
 async function sendToSmallEntries(bytesOf: (line: number) => number, rowsOfLine: number): Promise<object> {
   const stored: number[] = [];
   const said: string[] = [];
-  const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+  const batch = (operations: readonly PutOrDelete[]): Promise<BatchResult[]> => {
     const lines = operations.map(numberOf);
     const bytes = lines.reduce((sum, line) => sum + bytesOf(line), 0);
     const problem = entryProblem(bytes, lines.length * rowsOfLine, 1000);
@@ -146,7 +146,7 @@ test('lines with too many index rows for one entry are sent in smaller requests'
 
 test('a refusal for another limit is final, whatever its message says', async () => {
   let requests = 0;
-  const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+  const batch = (operations: readonly PutOrDelete[]): Promise<BatchResult[]> => {
     requests++;
     const error = clientError(valueProblem(2, 1, 'value for one partition')!);
     return Promise.resolve(operations.map(() => ({ error })));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { StagedCluster } from '../../../../sim/cluster/staged-cluster.ts';
 import { batch, keyed, named, put, putOperation, type WriteTarget, type Written } from '../../../../sim/writing.ts';
 import { CairnError } from '../../../../src/base/errors.ts';
-import type { Batch, BatchOperation } from '../../../../src/database/commands/command.ts';
+import type { Batch, PlainWrite } from '../../../../src/database/commands/command.ts';
 import { hashKey, systemKey } from '../../../../src/database/commands/key.ts';
 import { tooLarge } from '../../../../src/database/commands/write-limits.ts';
 import { ValueChecker } from '../../../../src/database/schemas/value-checker.ts';
@@ -35,7 +35,7 @@ class World extends StagedCluster {
     for (const { writer } of this.nodes) Object.assign(writer.limits, { maxEntryBytes });
   }
 
-  operationsOf(keys: readonly string[]): BatchOperation[] {
+  operationsOf(keys: readonly string[]): PlainWrite[] {
     return keys.map((key) => putOperation(this.cluster.groups, key, VALUE));
   }
 

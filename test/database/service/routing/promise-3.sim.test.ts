@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../../sim/prng.ts';
-import type { BatchOperation } from '../../../../src/database/commands/command.ts';
+import type { PlainWrite } from '../../../../src/database/commands/command.ts';
 import { PARTITIONS, TIMEOUT_MS, RoutingWorld, putOperation, type Fate, type Outcome } from './routing-world.ts';
 
 const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 40);
@@ -94,7 +94,7 @@ class RandomRun {
       // Each key once, as the protocols check.
       const keys = [...new Set(Array.from({ length: prng.between(1, 8) }, key))];
       const calls = keys.map(() => this.#begin(node.name, true));
-      const operations = keys.map((name, i): BatchOperation => putOperation(name, calls[i]!.value));
+      const operations = keys.map((name, i): PlainWrite => putOperation(name, calls[i]!.value));
       void node.batch(operations).then((outcomes) => outcomes.forEach((outcome, i) => answer(calls[i]!, outcome)));
       return;
     }

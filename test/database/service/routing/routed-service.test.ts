@@ -4,7 +4,7 @@ import { CairnError } from '../../../../src/base/errors.ts';
 import { encodeResponseFrame } from '../../../../src/encoding/codec/client-protocol.ts';
 import type { StoredVersion } from '../../../../src/encoding/codec/versions.ts';
 import type { Caller, ReadOptions } from '../../../../src/database/reads/scan.ts';
-import { NEVER, type BatchOperation } from '../../../../src/database/commands/command.ts';
+import { NEVER, type PlainWrite } from '../../../../src/database/commands/command.ts';
 import { deletionOf } from '../../../../sim/writing.ts';
 import { type Fate, PARTITIONS, RoutingWorld, TIMEOUT_MS, keyIn, keyOf, putOperation } from './routing-world.ts';
 
@@ -73,7 +73,7 @@ test('a batch is done by the leaders of its keys; the results are in the order o
   const world = worldLedBy('n2');
   world.elect('n3', [0, 1]);
   world.elect('n1', [2, 3]);
-  const operations: BatchOperation[] = Array.from({ length: 40 }, (_, i) =>
+  const operations: PlainWrite[] = Array.from({ length: 40 }, (_, i) =>
     i % 5 === 4 ? deletionOf(PARTITIONS, `k${i}`) : putOperation(`k${i}`, String(i)),
   );
   operations.splice(7, 0, putOperation('invalid', '1'));

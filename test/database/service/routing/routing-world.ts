@@ -12,7 +12,7 @@ import type { StoredVersion } from '../../../../src/encoding/codec/versions.ts';
 import type { LocalService } from '../../../../src/database/service/service.ts';
 import type { ReadOptions } from '../../../../src/database/reads/scan.ts';
 import type {
-  BatchOperation,
+  PlainWrite,
   Command,
   Done,
   Outcome as StoreOutcome,
@@ -232,7 +232,7 @@ export class RoutingNode implements PartitionMap {
     return this.#timed(remove(this.routed, scratch, condition), [scratch]);
   }
 
-  async batch(operations: readonly BatchOperation[]): Promise<readonly Outcome[]> {
+  async batch(operations: readonly PlainWrite[]): Promise<readonly Outcome[]> {
     const startedMs = this.#world.clock.monotonicMs();
     const answer = batch(this.routed, operations);
     for (const operation of operations) if (operation.kind === 'put') operation.value.fill(0x7a);
@@ -265,7 +265,7 @@ export function keyIn(partition: number, prefix = 'k'): string {
   for (let i = 0; ; i++) if (partitionOfKey(`${prefix}${i}`) === partition) return `${prefix}${i}`;
 }
 
-export function putOperation(key: string, value: string): BatchOperation {
+export function putOperation(key: string, value: string): PlainWrite {
   return placedPut(PARTITIONS, key, value);
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchOperation } from '../../../../src/database/commands/command.ts';
+import type { PlainWrite } from '../../../../src/database/commands/command.ts';
 import { plainPut } from '../../../../src/database/commands/put.ts';
 import { SharedEntries } from '../../../../src/database/service/routing/shared-entries.ts';
 
@@ -16,7 +16,7 @@ function entriesOf(sizes: readonly number[], hashOf = (key: number): number => k
     write: ({ operations }) => void entries.push([turn, operations.length]),
     repeat: () => assert.fail('no entry is discarded'),
   });
-  const put = (): BatchOperation =>
+  const put = (): PlainWrite =>
     plainPut({ bytes: Buffer.from(String(++key)), hash: hashOf(key), partition: 0 }, Buffer.from('1'));
   for (; turn < sizes.length || deferred.length > 0; turn++) {
     const operations = Array.from({ length: sizes[turn] ?? 0 }, put);

@@ -3,7 +3,7 @@
  * key of an export.
  */
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../../base/times.ts';
-import type { BatchOperation } from '../../../../client/index.ts';
+import type { PutOrDelete } from '../../../../client/index.ts';
 import { fromBase64 } from '../../../../encoding/codec/base64.ts';
 import { UsageError } from '../../../exit-code.ts';
 import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColumn } from '../table/cells.ts';
@@ -13,7 +13,7 @@ import type { KeyTemplate } from './key-template.ts';
 import { objectJson, type Path } from './column-paths.ts';
 
 type Cells = readonly string[];
-type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
+type Put = Extract<PutOrDelete, { readonly bytes: Uint8Array }>;
 type Expiry = Pick<Put, 'ttlSeconds' | 'expiresAt'>;
 
 /** `rowNumber` counts the rows of data from 1. */

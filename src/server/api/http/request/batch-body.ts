@@ -3,7 +3,7 @@
 
 import { copyBytes } from '../../../../base/bytes.ts';
 import { invalidRequest, type CairnError } from '../../../../base/errors.ts';
-import type { BatchOperation } from '../../../../database/commands/command.ts';
+import type { PlainWrite } from '../../../../database/commands/command.ts';
 import { hashKey, type Key } from '../../../../database/commands/key.ts';
 import { plainPut } from '../../../../database/commands/put.ts';
 import { repeatedKeys } from '../../../../database/commands/repeated-keys.ts';
@@ -23,7 +23,7 @@ type PlainPut = ReturnType<typeof plainPut>;
 
 export interface BatchBody {
   /** The operations own their bytes. */
-  readonly operations: readonly BatchOperation[];
+  readonly operations: readonly PlainWrite[];
   /** The keys that can't be written, in their order. */
   readonly refused: readonly RefusedKey[];
 }
@@ -80,7 +80,7 @@ function copyOf({ key: { bytes, hash, partition }, value }: PlainPut): PlainPut 
 
 /** Reads `{"keys":[...]}`. */
 export function readDeletes(context: HttpContext, body: Uint8Array): BatchBody {
-  const operations: BatchOperation[] = [];
+  const operations: PlainWrite[] = [];
   const refused: RefusedKey[] = [];
   for (const { key, error } of readKeyList(context, body)) {
     if (error !== null) refused.push({ after: operations.length, key, error });

@@ -1,10 +1,11 @@
 import { CairnError } from '../../../../base/errors.ts';
 import type { Revision } from '../../../../base/times.ts';
 import { writeVersionMembers } from '../../../../encoding/codec/items/list-item.ts';
-import { viewOf, type StoredVersion } from '../../../../encoding/codec/versions.ts';
+import { viewOf } from '../../../../encoding/codec/versions.ts';
 import type { Outcome } from '../../../../database/commands/command.ts';
 import type { Key } from '../../../../database/commands/key.ts';
 import { asCairnError } from '../../problem.ts';
+import { writtenVersion } from '../../written-version.ts';
 import type { Exchange } from '../exchange.ts';
 import { reportUnexpected } from './answer.ts';
 import { beginWithKey } from './version-answer.ts';
@@ -27,7 +28,7 @@ function answerRevision(exchange: Exchange, { bytes }: Key, revision: Revision):
 
 /** The write has succeeded. If its value can't be read, the response omits the value, which RFC 7240 allows. */
 async function answerValue(exchange: Exchange, key: Key, revision: Revision): Promise<void> {
-  const version = await valueAt(exchange, key, revision).catch((error: unknown) => {
+  const version = await writtenVersion(exchange.service, key, revision, exchange).catch((error: unknown) => {
     reportUnexpected(exchange, error);
     exchange.reportParts([asCairnError(error)]);
     return null;
@@ -44,13 +45,4 @@ async function answerValue(exchange: Exchange, key: Key, revision: Revision): Pr
   writer.ascii('}');
   const applied = '\r\nPreference-Applied: return=representation';
   exchange.answer(200, `${context.jsonHead(partition)}${revision}"${applied}`, writer.view());
-}
-
-/** The value that the write with this revision has stored, also if others have written since. */
-async function valueAt(exchange: Exchange, key: Key, revision: Revision): Promise<StoredVersion | null> {
-  const { service } = exchange;
-  const latest = await service.get(key, { at: 0, caller: exchange });
-  if (latest?.revision === revision) return latest;
-  const version = await service.get(key, { at: revision, caller: exchange });
-  return version?.revision === revision ? version : null;
 }
