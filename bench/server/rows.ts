@@ -43,6 +43,7 @@ import { busyTransactions } from './busy-transactions.ts';
 import { rangeTransactions } from './range-transactions.ts';
 import { range } from './range.ts';
 import { retries } from './retries.ts';
+import { cart } from './shop/cart.ts';
 import { beyondCache } from './targets/beyond-cache.ts';
 import { leanGenerator } from './targets/lean-generator.ts';
 import { secureNodes } from './targets/secure-nodes.ts';
@@ -73,6 +74,7 @@ export const rows: readonly Row[] = [
   importExport,
   longScans,
   ...againstMongo,
+  cart,
   updatesAgainstMongo,
   indexedPut,
   besideScan,
