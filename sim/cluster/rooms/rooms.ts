@@ -159,8 +159,7 @@ export class Rooms {
     const id = FIRST_CHECKOUT + ++this.#lastId;
     const stocks = [prng.pick(PRODUCTS), prng.pick(PRODUCTS)].map((product) => `${prefix}stock:${product}`);
     const [appendsIfTrue, mustFail] = [prng.chance(0.7), prng.chance(0.1)];
-    const range = prefixRange(room.prefix);
-    const since = prng.chance(0.2) ? await this.#revisionOf(range) : null;
+    const since = prng.chance(0.2) ? await this.#revisionOf(prefixRange(room.prefix)) : null;
     const compared = prng.pick([room.counter, `${prefix}absent:c`, ...stocks]);
     const answer = await this.#persist('checkouts', (partitions) => {
       const writes: TxnOperation[] = [
@@ -174,7 +173,7 @@ export class Rooms {
       const compare: Compare =
         since === null
           ? { target: 'exists', key: keyOf(compared, partitions), exists: true }
-          : rangeCompareOf(range, since, partitions);
+          : rangeCompareOf(prefixRange(room.prefix), since, partitions);
       return {
         kind: 'txn',
         compares: [compare],
