@@ -265,7 +265,8 @@ export class Rooms {
     const others = this.#elsewhere();
     await this.#once((partitions) =>
       txnOf(
-        [{ target: 'exists', key: keyOf(name, partitions), exists: false }],
+        // The first key chooses the primary partition, so the key of the message mostly gets an intent.
+        [others(partitions)[0]!.key, keyOf(name, partitions)].map((key) => ({ target: 'exists', key, exists: false })),
         [putOperation(partitions, name, SQUATTER), ...others(partitions)],
       ),
     );

@@ -14,6 +14,8 @@ import { answered, PARTITIONS, TxnWorld } from '../transactions/txn-world.ts';
 const [PREFIX, COUNTER] = ['room:{7}:message:', 'room:{7}:last'];
 const APPEND = { op: 'append', prefix: PREFIX, counter: COUNTER, value: 'Hi' };
 const ORDER = { op: 'put', key: 'order:1', value: 'tea' };
+/** The keys before and after this value are in different blocks of a table. */
+const BLOCK_FILLER = 'x'.repeat(10_000);
 /** The other operations of a transaction with an append. */
 const SHAPES = { 'in one partition': [], 'across partitions': [ORDER] };
 
@@ -100,7 +102,7 @@ test('rivals for a counter need one attempt each, although their other keys are 
 for (const [shape, others] of Object.entries(SHAPES)) {
   test(`Rule appends-have-no-gaps: an append ${shape} replaces no key, also if that key is on disk`, async (t) => {
     const world = await RoomWorld.begun(t);
-    assert.equal(numberOf(await world.ask(APPEND, { ...APPEND, value: 'second' })), 2);
+    assert.equal(numberOf(await world.ask({ ...APPEND, value: BLOCK_FILLER }, { ...APPEND, value: 'second' })), 2);
     await world.restartWithTables();
     // The counter is in memory, so only the new key can make the leader wait for the disk.
     answered(await world.ask({ op: 'put', key: COUNTER, value: 1 }));
@@ -184,11 +186,13 @@ test('rivals for a range without a hash tag take turns if they append', async (t
   const world = await RoomWorld.begun(t, 3);
   const { revision } = answered(await world.ask(APPEND));
   const compare = [{ prefix: 'order:', unchangedSince: revision }];
+  // The hash tag {7} is in the partition where all other rivals meet.
+  const append = { ...APPEND, prefix: 'room:{8}:', counter: 'last:{8}' };
   const rivals = Array.from({ length: 16 }, (_, i) =>
-    world.send({ compare, success: [{ ...ORDER, key: `order:${i}` }, APPEND] }, i),
+    world.send({ compare, success: [{ ...ORDER, key: `order:${i}` }, append] }, i),
   );
   const outcomes = await world.run(Promise.all(rivals));
-  assert.deepEqual(outcomes.filter((outcome) => answered(outcome).succeeded).map(numberOf), [2]);
+  assert.deepEqual(outcomes.filter((outcome) => answered(outcome).succeeded).map(numberOf), [1]);
   assert.equal(world.attempts, 1);
 });
 

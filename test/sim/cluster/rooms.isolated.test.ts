@@ -9,6 +9,8 @@ import { Prng } from '../../../sim/prng.ts';
 import { holdsUnlike } from '../../base/holds-unlike.ts';
 
 const MAX_SEEDS = 12;
+/** If an append writes a key that an intent has locked, the memtable may notice that before the checkers do. */
+const BROKEN = /appends-have-no-gaps|compared-ranges-stay|a new revision of a row/;
 
 /** Clients without pauses in a cluster without faults, so that many appends meet a lock. */
 async function busyRooms(seed: number): Promise<Reached> {
@@ -40,7 +42,7 @@ test('Rule appends-have-no-gaps: an append waits for the locks on keys and range
       for (const seed of [1, 2]) reached.add(await busyRooms(seed));
       reached.assertAll();
     },
-    /appends-have-no-gaps|compared-ranges-stay/,
+    BROKEN,
   ));
 
 test('Rule appends-have-no-gaps: a transaction across partitions appends in its primary partition', () =>
@@ -52,11 +54,10 @@ test('Rule appends-have-no-gaps: a transaction across partitions appends in its 
         'checkouts aborted',
         'checkouts in the branch without an append',
       ]);
-      reached.add(await busyRooms(3));
+      for (const seed of [1, 5]) reached.add(await busyRooms(seed));
       reached.assertAll();
     },
-    // The memtable notices first if an intent's key was written meanwhile.
-    /appends-have-no-gaps|a new revision of a row/,
+    BROKEN,
   ));
 
 test('Rule appends-have-no-gaps: appends and updates take effect once under faults and splits', async () => {

@@ -82,5 +82,7 @@ test('skimming finds the same keys as parsing, or leaves the transaction to the 
     keysOf(parseTxn(new JsonScanner(), body, 64)).map(({ hash }) => hash),
   );
   assert.deepEqual(skim(bodyOf({ compare, success })), []);
+  const append = { op: 'append', prefix: '{a}:', counter: '{a}', value: 1 };
+  assert.deepEqual(skim(bodyOf({ compare, success: [...success, append] })), []);
   assert.deepEqual(skim(Buffer.from(txnText('delete', 'a\n', 'b'))), []);
 });
