@@ -74,6 +74,8 @@ export function placed(command: Command, partitionCount: number): Command {
     }
     case 'deleteUnchanged':
       return { ...command, keys: command.keys.map(place) };
+    case 'updateOne':
+      return { ...command, home: place(command.home) };
     case 'etcd':
       throw new Error('the etcd keyspace places its own commands');
     default:

@@ -51,6 +51,7 @@ import { targets } from './targets/targets.ts';
 import { checkout } from './shop/checkout.ts';
 import { threeNodes } from './three-nodes.ts';
 import { transactions } from './transactions.ts';
+import { claims } from './shop/claims.ts';
 import { busyRoom } from './updates/busy-room.ts';
 import { updatesAgainstMongo } from './updates/against-mongodb.ts';
 import { watch } from './watch.ts';
@@ -76,6 +77,7 @@ export const rows: readonly Row[] = [
   ...againstMongo,
   cart,
   updatesAgainstMongo,
+  claims,
   indexedPut,
   besideScan,
   sharedIndex,

@@ -170,6 +170,8 @@ function needsOf(command: Command): readonly Need[] {
       return command.operations.map(({ key }) => needOf('write', key));
     case 'etcd':
       throw new Error('the clients of the etcd keyspace do not use this service');
+    case 'updateOne':
+      throw new Error('the workers of a job queue do not use this service');
     case 'deleteUnchanged':
       return command.keys.map((key) => needOf('write', key));
     case 'txn':

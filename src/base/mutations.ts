@@ -137,6 +137,7 @@ export const MUTATIONS = {
   'session-late-write-taken': 'a write takes effect after its client has given it up and written again',
   'session-refusal-forgotten': 'the first attempt of a write takes effect after the second was refused',
   'session-term-ignored': 'a leader trusts what it knew of sessions in an earlier term',
+  'update-one-choice-not-recorded': 'each attempt of an updateOne updates the key that it has selected itself',
   'txn-attempt-outlives-term': 'a coordinator decides after its partition has another leader',
   'txn-given-up-after-deciding': 'a coordinator that has no outcome of its commit record calls the attempt over',
   'txn-earlier-leader-answers': 'a node that does not lead the primary calls an attempt over that it can not know',

@@ -42,6 +42,8 @@ const VERSIONS = {
     'appends-across-tags',
     /** Patches and conditions in a batch. An earlier leader would reject these operations, and write the others. */
     'batch-conditions',
+    /** The command `updateOne`. An earlier leader would reject it as an unknown request. */
+    'update-one',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

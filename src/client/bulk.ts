@@ -6,12 +6,14 @@ import { sendBatch, sendPuts } from './batch.ts';
 import { CALLS_OF, NO_OPTIONS } from './calls.ts';
 import type { BinaryClient } from './client.ts';
 import { rangeItem } from './fields.ts';
+import { updateOne } from './filtered-write.ts';
 import type { BatchOperation, CountOptions, RangePageOptions } from './options.ts';
 import { queryPage, rangePage } from './pages.ts';
 import { rawPage } from './query-page.ts';
 import type { QueryPageOptions } from './query-types.ts';
 import { pagesOf } from './range.ts';
 import type { BatchResult, Page, RawRangeItem } from './results.ts';
+import type { UpdateOneOptions } from './typed-update.ts';
 
 /** Has either lines or items. A node sends items where lines would not fit, as for a large raw value. */
 export interface ExportPage {
@@ -35,6 +37,11 @@ export function rawRangePage(
   keysOnly: boolean,
 ): Promise<Page<RawRangeItem>> {
   return rangePage(CALLS_OF.get(client)!, options, rangeItem, keysOnly);
+}
+
+/** Works like `updateOne`, but returns the stored bytes. */
+export function rawUpdateOne(client: BinaryClient, options: UpdateOneOptions): Promise<RawRangeItem | null> {
+  return updateOne(CALLS_OF.get(client)!, options, rangeItem);
 }
 
 /** Works like `queryPage`, but returns the stored bytes. */

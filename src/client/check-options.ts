@@ -51,7 +51,7 @@ import type {
   TransactionRangeOptions,
   TransactionUpdateOptions,
 } from './transactions/transaction.ts';
-import type { UpdateManyOptions } from './typed-update.ts';
+import type { UpdateManyOptions, UpdateOneOptions } from './typed-update.ts';
 
 /**
  * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of
@@ -283,6 +283,15 @@ export const CALL_OPTIONS = {
     ttlSeconds: PATCH_TTL,
     runId: TEXT,
   } satisfies Rules<UpdateManyOptions>,
+  updateOne: {
+    ...CALL,
+    prefix: TEXT,
+    filter: FILTER,
+    sort: QUERY.sort,
+    update: FILTER,
+    arrayFilters: ARRAY_FILTERS,
+    ttlSeconds: PATCH_TTL,
+  } satisfies Rules<UpdateOneOptions>,
   schema: {
     ...CALL,
     mode: {

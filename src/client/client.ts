@@ -74,7 +74,7 @@ import type {
 } from './options.ts';
 import { encodeGet, encodePlainPut } from './hot-frames.ts';
 import type { ClientPorts } from './client-ports.ts';
-import { deleteMany, patchMany, updateMany } from './filtered-write.ts';
+import { deleteMany, patchMany, updateMany, updateOne } from './filtered-write.ts';
 import type {
   AggregateOptions,
   AggregateResult,
@@ -132,7 +132,7 @@ import {
 import { TransactionQueues } from './transactions/transaction-turn.ts';
 import type { Transaction } from './transactions/transaction.ts';
 import { parsedAnswer, sendTxn, txnRequestFields } from './transactions/txn.ts';
-import type { UpdateManyOptions, UpdateOf } from './typed-update.ts';
+import type { UpdateManyOptions, UpdateOf, UpdateOneOptions } from './typed-update.ts';
 import type { Patch } from './update-types.ts';
 import { parsedEvent, watchOf } from './watch.ts';
 
@@ -641,6 +641,24 @@ export class BinaryClient {
    */
   async updateMany<T = unknown>(options: NoInfer<UpdateManyOptions<T>>): Promise<FilteredWriteResult> {
     return updateMany(this.#calls, options as UpdateManyOptions);
+  }
+
+  /**
+   * Updates the first JSON value under a prefix that matches a filter, like MongoDB's `findOneAndUpdate`. The key changes
+   * only if it still matches, and otherwise the next match does. A call changes at most one key, even if a node fails.
+   *
+   * @returns The key with its new value, or null if no key matches.
+   * @example
+   * const now = Date.now();
+   * const job = await cairn.updateOne({
+   *   prefix: 'job:',
+   *   filter: { due: { $lte: now } },
+   *   sort: ['due'],
+   *   update: { $set: { due: now + 60_000 } },
+   * });
+   */
+  async updateOne<T = unknown>(options: NoInfer<UpdateOneOptions<T>>): Promise<RangeItem<T> | null> {
+    return updateOne(this.#calls, options as UpdateOneOptions, parsedItem<T>);
   }
 
   /**

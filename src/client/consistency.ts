@@ -36,8 +36,8 @@ export class ReadConsistency {
     if (revision && revision > this.#minRevision) this.#minRevision = revision;
   }
 
-  wrote({ put, delete: deleted, txn, deleteUnchanged, batch }: ResponseFields): void {
-    this.demand((put ?? deleted ?? txn ?? deleteUnchanged)?.revision);
+  wrote({ put, delete: deleted, txn, deleteUnchanged, updateOne, batch }: ResponseFields): void {
+    this.demand((put ?? deleted ?? txn ?? deleteUnchanged ?? updateOne)?.revision);
     for (const { revision } of batch?.results ?? []) this.demand(revision);
   }
 }

@@ -9,14 +9,14 @@ import { encodeRequestFrame, type RequestFields } from '../encoding/codec/client
 import { closedError, type Calls } from './calls.ts';
 import { CALL_OPTIONS, copyOptions } from './check-options.ts';
 import { asPartial, ClientError, FilteredWriteError } from './errors.ts';
-import { NO_BYTES, patchFields, updateFields, wanted } from './fields.ts';
+import { NO_BYTES, patchFields, updateFields, wanted, type WireItem } from './fields.ts';
 import { parseJson } from './json-value.ts';
 import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.ts';
-import { checkKnowsUpdateMany } from './node-version.ts';
+import { checkKnowsUpdateMany, checkKnowsUpdateOne } from './node-version.ts';
 import type { ChangeManyOptions, DeleteManyOptions, PatchManyOptions } from './query-types.ts';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.ts';
 import { SessionSlots } from './session-slots.ts';
-import type { UpdateManyOptions } from './typed-update.ts';
+import type { UpdateManyOptions, UpdateOneOptions } from './typed-update.ts';
 import type { UnaryRequest } from './unary-call.ts';
 
 type Message = 'patchMany' | 'deleteMany';
@@ -45,7 +45,32 @@ export function updateMany(calls: Calls, options: UpdateManyOptions): Promise<Fi
   return new FilteredWriteRun(calls, 'patchMany', members, options, true).run();
 }
 
-function changeMembers(name: 'patch' | 'update', json: Uint8Array, options: ChangeManyOptions): string[] {
+/** Unlike the other calls of this file, it is one request with an ordinary session slot. */
+export function updateOne<Item>(
+  calls: Calls,
+  options: UpdateOneOptions,
+  itemOf: (item: WireItem) => Item,
+): Promise<Item | null> {
+  const selection = selectionMembers(options, CALL_OPTIONS.updateOne);
+  const { patch } = updateFields(options.update, options, 'options.update');
+  const members = [...selection, ...givenMembers({ sort: options.sort }), ...changeMembers('update', patch, options)];
+  const json = Buffer.from(`{${members.join()}}`, 'utf8');
+  return calls.unary(options, calls.routeTo(Buffer.from(options.prefix, 'utf8')), {
+    isRead: false,
+    check: checkKnowsUpdateOne,
+    encode: (id, session) => encodeRequestFrame({ id, session, updateOne: { json } }),
+    decode(response): Item | null {
+      const { key = null, found } = wanted(response.updateOne, response);
+      return found ? itemOf({ key, ...found }) : null;
+    },
+  });
+}
+
+function changeMembers(
+  name: 'patch' | 'update',
+  json: Uint8Array,
+  options: Pick<ChangeManyOptions, 'ttlSeconds' | 'runId'>,
+): string[] {
   const change = `"${name}":${Buffer.from(json).toString('utf8')}`;
   return [change, ...givenMembers({ ttl: options.ttlSeconds, runId: options.runId })];
 }

@@ -131,7 +131,7 @@ export type {
   QueryPageOptions,
 } from './query-types.ts';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.ts';
-export type { UpdateManyOptions, UpdateOf } from './typed-update.ts';
+export type { UpdateManyOptions, UpdateOf, UpdateOneOptions } from './typed-update.ts';
 export type { Patch, UpdateOperators } from './update-types.ts';
 export type {
   Transaction,

@@ -3,7 +3,7 @@ import { ClientError } from './errors.ts';
 
 /** The minor version of the protocol that has updates, appends and comparisons with a filter. */
 const UPDATES_MINOR = 18;
-/** The minor version that has the member `update` in a change by a filter, and patches and conditions in a batch. */
+/** The minor version that has `updateOne`, the member `update` in a change by a filter, and patches and conditions in a batch. */
 const UPDATE_MANY_MINOR = 19;
 
 export function checkKnowsUpdates(channel: Channel): void {
@@ -16,6 +16,10 @@ export function checkKnowsUpdateMany(channel: Channel): void {
 
 export function checkKnowsBatchConditions(channel: Channel): void {
   requireMinor(channel, UPDATE_MANY_MINOR, 'patches, updates and conditions in a batch');
+}
+
+export function checkKnowsUpdateOne(channel: Channel): void {
+  requireMinor(channel, UPDATE_MANY_MINOR, 'updateOne');
 }
 
 /** An older node skips the fields that it does not know, so it would execute another request than the caller's. */

@@ -4,9 +4,18 @@
 // The interfaces declare their variance with `in out`. Without that, the compiler runs out of memory when it derives the
 // variance for a generic function that passes an update on.
 
-import type { UpdateOptions } from './options.ts';
+import type { CallOptions, UpdateOptions } from './options.ts';
 import type { ChangeManyOptions } from './query-types.ts';
-import type { BoundOf, ElementMatchOf, FilterOf, Member, MembersOf, UncheckedPath, Written } from './typed-query.ts';
+import type {
+  BoundOf,
+  ElementMatchOf,
+  FilterOf,
+  Member,
+  MembersOf,
+  SortOf,
+  UncheckedPath,
+  Written,
+} from './typed-query.ts';
 import type { UpdateOperators } from './update-types.ts';
 
 type ElementIn<Value> = unknown extends Value ? unknown : Value extends readonly (infer Element)[] ? Element : never;
@@ -59,6 +68,12 @@ interface OperatorsOf<
  * const pay: UpdateOf<Order> = { $set: { status: 'paid' }, $inc: { 'items.0.count': 1 } };
  */
 export type UpdateOf<T> = unknown extends T ? UpdateOperators : OperatorsOf<T>;
+
+export interface UpdateOneOptions<in out T = unknown>
+  extends CallOptions, Pick<UpdateManyOptions<T>, 'prefix' | 'filter' | 'update' | 'arrayFilters' | 'ttlSeconds'> {
+  /** Up to 4 paths, which decide the first match. A leading `-` means descending. Default: any match may be first. */
+  readonly sort?: readonly SortOf<T>[];
+}
 
 export interface UpdateManyOptions<in out T = unknown>
   extends Omit<ChangeManyOptions, 'filter'>, Pick<UpdateOptions, 'arrayFilters'> {

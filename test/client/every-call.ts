@@ -71,6 +71,7 @@ export function everyCall(call: CallOptions): Required<Omit<Calls, 'connect' | '
     deleteRange: [{ ...call, startKey: bytes('a'), endKey: bytes('b') }],
     patchMany: [{ ...selection, patch: { n: 1 }, dryRun: true }],
     updateMany: [{ ...selection, update: { $push: { log: date() } }, dryRun: true }],
+    updateOne: [{ ...call, prefix: 'a', filter: { n: 1 }, sort: ['n'], update: { $push: { log: date() } } }],
     deleteMany: [{ ...selection, dryRun: false }],
     createIndex: ['by-n', { prefix: 'a', fields: ['n'] }, { ...call }],
     waitForIndex: ['by-n', { ...call }],

@@ -168,5 +168,6 @@ function usualResponse(request: Request): ResponseFields {
   if (request.versions) return { versions: { versions: [found], done: true } };
   if (request.rights) return { rights: { write: [{}] } };
   if (deleteUnchanged) return { deleteUnchanged: { revision, deleted: deleteUnchanged.keys!.length } };
+  if (request.updateOne) return { updateOne: { revision, key: item.key, found } };
   return jsonResponse({});
 }

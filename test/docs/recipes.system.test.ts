@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { CairnClient, type Page, type RangeItem } from '../../src/client/index.ts';
 import { encodeAfter } from '../../src/encoding/codec/range-cursor.ts';
+import { until } from '../integration/data-directory.ts';
 import { GuardedNode } from '../server/node/guarded-node.ts';
 import { WatchedNode } from '../server/node/watched-node.ts';
 import { read } from './pages.ts';
@@ -47,6 +48,8 @@ interface Recipes {
   rankOf(score: number): Promise<number>;
   enqueue(task: unknown): Promise<unknown>;
   work(run: (task: unknown) => Promise<void>): Promise<boolean>;
+  worker(run: (task: unknown) => Promise<void>): Promise<never>;
+  wakeWorkers(): Promise<void>;
 }
 
 /** Runs the examples as a program with its own client and without `admin`. An administrator has run it once. */
@@ -314,31 +317,36 @@ test('the leaderboard has the ten highest scores, and the rank of a score', asyn
   assert.equal(await recipes.rankOf(18), 3);
 });
 
-/** Four workers empty a queue. Checks that each job runs once. */
-async function conflictsPerJob(t: TestContext, source: string, jobs: number): Promise<number> {
-  const workers = await Promise.all(upTo(4).map(() => start(t, source)));
-  await Promise.all(upTo(jobs).map((i) => workers[0]!.recipes.enqueue(i)));
+test('four workers run each job once', async (t) => {
+  const workers = await Promise.all(upTo(4).map(() => start(t)));
+  await Promise.all(upTo(100).map((i) => workers[0]!.recipes.enqueue(i)));
   const done: number[] = [];
-  let claims = 0;
   await Promise.all(
     workers.map(async ({ recipes }) => {
-      while (await recipes.work(async (task) => void done.push(task as number))) claims++;
+      while (await recipes.work(async (task) => void done.push(task as number)));
     }),
   );
   assert.deepEqual(
     done.sort((a, b) => a - b),
-    upTo(jobs),
+    upTo(100),
   );
-  return (claims - jobs) / jobs;
-}
+});
 
-test('four workers run each job once, with few conflicts', async (t) => {
-  const [spread, oldest] = [
-    await conflictsPerJob(t, CODE, 200),
-    await conflictsPerJob(t, CODE.replace('limit: 32', 'limit: 1'), 50),
-  ];
-  t.diagnostic(`conflicts for each job: ${spread}, and ${oldest} if all workers take the oldest job`);
-  assert.ok(spread < 0.3, `${spread} conflicts for each job`);
+test('a new job wakes an idle worker', async (t) => {
+  // Without the timer, only the watch can wake the worker.
+  const { cairn, recipes } = await start(t, CODE.replace('setInterval(wake, 5000).unref();', ''));
+  let runs = 0;
+  // Both end with an error when the client closes.
+  void Promise.allSettled([recipes.wakeWorkers(), recipes.worker(async () => void runs++)]);
+  for (const count of [1, 2, 3]) {
+    await recipes.enqueue(count);
+    await until('the job has run', async () => {
+      // The watch may have begun after the first job's put.
+      if (count === 1) await cairn.put('job:', {});
+      return runs === count;
+    });
+  }
+  await cairn.deleteRange({ prefix: 'job:' });
 });
 
 test('the job of a crashed worker is due again in a minute', async (t) => {

@@ -104,6 +104,7 @@ test('each node logs the revisions and keys of every kind of write, whichever no
       transaction: () => client.transaction((tx) => keys.forEach((key) => tx.increment(key, { path: 'n' }))),
       'failure branch': () => client.txn({ compare: [{ key: keys[0]!, exists: false }], failure: puts }),
       patchMany: () => client.patchMany({ prefix, filter: {}, patch: { n: 3 } }),
+      updateOne: each((key) => client.updateOne({ prefix: key, filter: {}, update: { $set: { n: 3 } } })),
       'HTTP put': each((key) => http('PUT', `kv/${key}`, { value: 2 })),
       'HTTP delete': each((key) => http('DELETE', `kv/${key}`)),
       'HTTP batch': () => http('POST', 'kv/batch', values),

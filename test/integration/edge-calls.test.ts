@@ -113,6 +113,20 @@ test('requests to an edge', async (t) => {
     await assert.rejects(client.deleteMany({ prefix: '', filter: { n: 1 } }), { code: 'not_mirrored' });
   });
 
+  await t.test('updateOne runs at the source, where its retry finds the same job', async () => {
+    const claim = { prefix: 'a/job/', filter: { n: { $gt: 0 } }, sort: ['n'], update: { $set: { n: 0 } } };
+    await source.api('POST', 'kv/batch', { 'a/job/1': { n: 1 }, 'a/job/2': { n: 2 } });
+    const headers = { 'Idempotency-Key': 'claim', 'Content-Type': 'application/json' };
+    for (const { server } of [edge, source, edge]) {
+      const init = { method: 'POST', headers, body: JSON.stringify(claim) };
+      assert.equal(member(await (await fetch(`${server.url}/api/v1/query/update-one`, init)).text(), 'key'), 'a/job/1');
+    }
+    assert.equal((await client.updateOne(claim))?.key, 'a/job/2');
+    assert.deepEqual((await client.get('a/job/2'))?.value, { n: 0 });
+    assert.equal(await client.updateOne(claim), null);
+    await assert.rejects(client.updateOne({ ...claim, prefix: '' }), { code: 'not_mirrored' });
+  });
+
   await t.test('a patch can answer with the value that it has made', async () => {
     const headers = { Prefer: 'return=representation', 'Content-Type': 'application/merge-patch+json' };
     const answer = await fetch(`${edge.server.url}/api/v1/kv/a/patched`, { method: 'PATCH', headers, body: '{"n":1}' });

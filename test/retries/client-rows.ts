@@ -84,6 +84,7 @@ export const CLIENT_ROWS: Rows<RealTrial> = {
     client((c) => c.patchMany({ ...SELECTION, patch: [{ op: 'replace', path: '/n', value: 2 }] })),
   ),
   'client.updateMany': once(client((c) => c.updateMany({ ...SELECTION, update: { $inc: { n: 1 } } }))),
+  'client.updateOne': once(client((c) => c.updateOne({ ...SELECTION, sort: ['n'], update: { $inc: { n: 1 } } }))),
   'client.setSchema': fenced(
     client((c) => c.setSchema('a:', OBJECTS), { later: ({ client: c }) => c.setSchema('a:', SHOPS) }),
     'peer SCHEMAS (set)',

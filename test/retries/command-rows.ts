@@ -127,6 +127,7 @@ export const COMMAND_ROWS: Rows<RealTrial> = {
   'cairn patch (filter)': once(late(`patch {"n":2} ${FILTER}`)),
   'cairn update': once(late(`update ${KEY} {"$inc":{"n":1}}`)),
   'cairn update (filter)': once(late(`update {"$inc":{"n":1}} ${FILTER}`)),
+  'cairn update (one)': once(late(`update {"$inc":{"n":1}} --one ${FILTER}`)),
   'cairn incr': once(late(`incr ${KEY} --path n`)),
   'cairn append': once(late('append {a}: 2 --counter {a}')),
   'cairn touch': once(late(`touch ${KEY} --ttl 1h`)),

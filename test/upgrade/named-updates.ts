@@ -51,13 +51,17 @@ export async function updateDuringUpgrade(t: TestContext, old: Build): Promise<v
     }
   };
 
+  const claim = { ...ALL, update: { $set: { isClaimed: true } } };
   for (const name of NAMES) {
     await nodes.stop('SIGTERM', [name]);
     await nodes.start(TODAY, [name]);
     await check([...waysOfRelease(nodes.client(old, '', [nodes.endpointOf(name)])), ...waysOverHttp(nodes, name)]);
+    for (const each of NAMES)
+      await assert.rejects(nodes.client(TODAY, '', [nodes.endpointOf(each)]).updateOne(claim), /upgrade/);
   }
   const { code, err } = await nodes.cairn(TODAY, ['cluster', 'upgrade', '--yes']);
   assert.equal(code, 0, err);
+  assert.deepEqual((await nodes.client(TODAY).updateOne(claim))?.value, { n, isClaimed: true });
   const command = ['patch', '--prefix', ALL.prefix, '--filter', '{}', JSON.stringify(UPDATE), '--yes'];
   await check([...waysOfRelease(nodes.client(old)), () => nodes.cairn(old, command)]);
 }

@@ -34,7 +34,10 @@ export const OTHER_CALLS: Readonly<Record<string, (client: BinaryClient, prefix:
   async 'change of many keys'(client, prefix) {
     await fill(client, prefix, 3);
     await client.patchMany({ prefix, filter: { n: 1 }, patch: { n: 5 } });
-    await client.deleteMany({ prefix, filter: { n: 5 } });
+    assert.deepEqual((await client.updateOne({ prefix, filter: { n: 5 }, update: { $inc: { n: 1 } } }))?.value, {
+      n: 6,
+    });
+    await client.deleteMany({ prefix, filter: { n: 6 } });
     assert.equal((await client.count({ prefix })).count, 2);
     await client.deleteRange({ prefix });
     assert.equal((await client.count({ prefix })).count, 0);

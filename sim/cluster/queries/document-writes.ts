@@ -157,6 +157,7 @@ function changesOf(command: Command | TxnOperation, answer: Answer): Change[] {
     }
     case 'get':
     case 'deleteUnchanged':
+    case 'updateOne':
     case 'etcd':
       return [];
   }

@@ -23,6 +23,7 @@ import type { Scheduler } from '../../ports/scheduler.ts';
 import type { Prng } from '../../prng.ts';
 import { deletionOf, keyed, named, putOf, putOperation, write, writePoisoned } from '../../writing.ts';
 import type { Reached } from '../reached.ts';
+import { JobQueue } from './job-queue.ts';
 
 const TAGS = ['7', '8'];
 const SPEAKERS = ['ann', 'bob'];
@@ -74,6 +75,7 @@ export class Rooms {
   readonly #rooms: Room[];
   readonly #ranges: ComparedRange[] = [];
   readonly #slots: SessionSlots;
+  readonly #jobs: JobQueue;
   #lastId = 0;
   #isStopped = false;
   #running: Promise<unknown> = Promise.resolve();
@@ -81,6 +83,7 @@ export class Rooms {
   constructor(options: RoomsOptions) {
     this.#options = options;
     this.#slots = new SessionSlots(options.prng);
+    this.#jobs = new JobQueue(options);
     this.#rooms = TAGS.map((tag) => ({
       room: `${options.prefix}{${tag}}`,
       counter: `${options.prefix}{${tag}}:last`,
@@ -93,6 +96,7 @@ export class Rooms {
 
   start(): void {
     const clients = Array.from({ length: CLIENTS }, () => this.#run());
+    clients.push(this.#jobs.run(() => this.#isStopped));
     this.#running = Promise.all(clients).catch((error: unknown) => this.#options.scheduler.fail(error));
   }
 
@@ -104,6 +108,7 @@ export class Rooms {
   /** Call it when all intents are resolved. If the history may lack answered writes, only its rows are checked. */
   check(history: RowHistory, { mayLoseWrites = false } = {}): void {
     for (const room of this.#rooms) checkRoom(room, history, mayLoseWrites ? [] : room.answers, mayLoseWrites);
+    this.#jobs.check(history, mayLoseWrites);
     const rows = history.keysUnder(this.#options.prefix).flatMap((key) => history.versionsOf(key));
     if (!mayLoseWrites) checkPhantoms(this.#ranges, rows);
   }

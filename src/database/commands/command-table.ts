@@ -17,6 +17,7 @@ import { ETCD_SPEC } from './etcd/spec.ts';
 import { PATCH_SPEC } from './patch.ts';
 import { PUT_SPEC } from './put.ts';
 import { TXN_SPEC } from './txn.ts';
+import { UPDATE_ONE_SPEC } from './update-one.ts';
 import type { WriteLimits } from './write-limits.ts';
 
 export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } = {
@@ -26,6 +27,7 @@ export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } 
   batch: BATCH_SPEC,
   txn: TXN_SPEC,
   deleteUnchanged: DELETE_UNCHANGED_SPEC,
+  updateOne: UPDATE_ONE_SPEC,
   etcd: ETCD_SPEC,
 };
 

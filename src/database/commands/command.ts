@@ -2,7 +2,9 @@ import { CairnError } from '../../base/errors.ts';
 import type { Revision } from '../../base/times.ts';
 import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.ts';
 import type { StoredVersion } from '../../encoding/codec/versions.ts';
+import type { Matcher } from '../../encoding/json/filter/matcher.ts';
 import type { ParsedPatch, PatchFormat } from '../../encoding/json/parse-patch.ts';
+import type { QueryRequest } from '../../encoding/json/query/request.ts';
 import type { Condition } from './condition.ts';
 import type { Key } from './key.ts';
 import type { ReadRange } from './state.ts';
@@ -16,7 +18,7 @@ import type { ResponseMemory } from '../../ports/response-memory.ts';
  * The bytes of a command are views, valid until the call that it is passed to returns. `ownCommand`
  * copies them.
  */
-export type Command = Put | Delete | Patch | Batch | Txn | DeleteUnchanged | EtcdCommand;
+export type Command = Put | Delete | Patch | Batch | Txn | DeleteUnchanged | UpdateOne | EtcdCommand;
 
 export interface Put extends Idempotent {
   readonly kind: 'put';
@@ -99,6 +101,25 @@ export interface Txn extends Idempotent {
   readonly memory?: ResponseMemory;
   /** The transaction already owns its bytes, so they need no copy. */
   readonly isOwn?: true;
+}
+
+/** Updates the first value that matches a filter (service/update-one-calls.ts). It always owns its bytes. */
+export interface UpdateOne extends Idempotent {
+  readonly kind: 'updateOne';
+  readonly request: UpdateOneRequest;
+  /** The prefix as a key. The leader of its partition runs the call. */
+  readonly home: Key;
+  /** Null for the whole call. A step without a key records that no key matches. */
+  readonly step: { readonly key: Key | null; readonly isAtKey: boolean } | null;
+}
+
+export interface UpdateOneRequest {
+  /** The text from which the other members are parsed. */
+  readonly json: Uint8Array;
+  readonly query: QueryRequest;
+  readonly filterText: string;
+  readonly matcher: Matcher;
+  readonly change: Omit<Patch, 'key' | 'condition'>;
 }
 
 /** A write of the etcd API. Unlike other commands, it always owns its bytes. */
@@ -256,7 +277,9 @@ export interface Answer extends EtcdResult {
    * transaction has the results of the operations that ran, and a delete of many those of its entries.
    */
   readonly results?: readonly Outcome[];
-  /** Whether all comparisons of a transaction held. */
+  /** The key that `updateOne` has selected. `found` is its new value. */
+  readonly key?: Uint8Array;
+  /** Whether all comparisons of a transaction held, or whether the key of `updateOne` still matched. */
   readonly succeeded?: boolean;
   /** The position of a comparison that was false. An idempotency record of 0.7.0 or earlier lacks it. */
   readonly failedCompare?: number;

@@ -10,10 +10,10 @@ import { applyChange, staleRowsOf } from './apply-change.ts';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.ts';
 import type { Outcome, Patch, TxnOperation } from './command.ts';
 import { conditionFields, conditionOf } from './condition.ts';
-import { contentOf, copyValue, expiryOf, patchedContent } from './content.ts';
+import { contentOf, copyValue, expiryOf, patchedContent, type Content } from './content.ts';
 import { conditionFailure } from './filter-condition.ts';
 import { copyKey, type Key } from './key.ts';
-import { NOT_HERE, type NeedsFetch, type State } from './state.ts';
+import { NOT_HERE, type NeedsFetch, type State, type Version } from './state.ts';
 import { keyProblem, valueProblem, type WriteLimits } from './write-limits.ts';
 
 /** In the order of their numbers in proto/client.proto. */
@@ -55,27 +55,38 @@ export function evaluatePatch(
   rows: RowWriter,
   budget: WorkBudget = new WorkBudget(),
 ): Outcome | NeedsFetch {
-  const { key } = patch;
-  const version = state.read(key);
+  const version = state.read(patch.key);
   if (version === NOT_HERE) return 'needs-fetch';
   const failure = conditionFailure(patch, version, state, budget);
   if (failure !== null) return failure;
   try {
-    const before = version === null ? null : contentOf(version);
-    budget.allowFor(Math.max(before?.value.length ?? 0, patch.patch.length));
-    const parsed = patch.parsed ?? budget.run(() => parsePatch(patch.format, patch.patch));
-    const after = budget.run(() => patchedContent(patch, parsed, before, limits.maxValueBytes));
-    // A patch that only renews the expiry leaves the value as it is.
-    const violation = after.value === before?.value ? null : state.violation(key, after);
-    if (violation !== null) return violation;
-    const expiresAt = expiryOf(after, revision, state);
-    const keepsRest = before?.value[0] === OPEN_BRACE && before.expiresAt === expiresAt;
-    const value = { ...after, madeBy: keepsRest ? parsed : null };
-    applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision);
+    writePatched(patch, version, budget, { state, limits, revision, rows });
     return { revision };
   } catch (error) {
     return errorOrThrow(error);
   }
+}
+
+/** Applies the patch to `version`, which `state` has just read, and returns the content that it has written. May throw. */
+export function writePatched(
+  patch: Patch,
+  version: Version | null,
+  budget: WorkBudget,
+  { state, limits, revision, rows }: { state: State; limits: WriteLimits; revision: Revision; rows: RowWriter },
+): Content {
+  const { key } = patch;
+  const before = version === null ? null : contentOf(version);
+  budget.allowFor(Math.max(before?.value.length ?? 0, patch.patch.length));
+  const parsed = patch.parsed ?? budget.run(() => parsePatch(patch.format, patch.patch));
+  const after = budget.run(() => patchedContent(patch, parsed, before, limits.maxValueBytes));
+  // A patch that only renews the expiry leaves the value as it is.
+  const violation = after.value === before?.value ? null : state.violation(key, after);
+  if (violation !== null) throw violation;
+  const expiresAt = expiryOf(after, revision, state);
+  const keepsRest = before?.value[0] === OPEN_BRACE && before.expiresAt === expiresAt;
+  const value = { ...after, madeBy: keepsRest ? parsed : null };
+  applyChange(rows, state, key, value, expiresAt, staleRowsOf(key, version), revision);
+  return { value: after.value, contentType: after.contentType, expiry: null, expiresAt };
 }
 
 export function hasSelectors(operation: TxnOperation | Patch): boolean {

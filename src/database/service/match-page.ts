@@ -1,6 +1,6 @@
 // Reads a page of a query for a patch or a delete by a filter. The values remain JSON text, because JSON.parse would
-// block the main thread for much longer. The result keeps no value, because the step's writes can take seconds, and
-// only its query holds a permit.
+// block the main thread for much longer. A step keeps no value, because its writes can take seconds, and only its query
+// holds a permit.
 
 import type { Revision } from '../../base/times.ts';
 import { JsonText } from '../../encoding/json/json-text.ts';
@@ -15,6 +15,8 @@ export interface Match {
   readonly patchFailure?: string | undefined;
   /** True if the value has matched only by the rules of an earlier cluster version. */
   readonly isSpared?: true;
+  /** A view of the page, if the check has returned it. */
+  readonly value?: Uint8Array;
 }
 
 export interface MatchPage {
@@ -23,7 +25,7 @@ export interface MatchPage {
   readonly hasMore: boolean;
 }
 
-type ValueCheck = (text: JsonText, value: number) => Pick<Match, 'patchFailure' | 'isSpared'>;
+type ValueCheck = (text: JsonText, value: number) => Pick<Match, 'patchFailure' | 'isSpared' | 'value'>;
 
 /** The page, its items and each item. */
 const LEVELS_ABOVE_VALUES = 3;
@@ -33,7 +35,7 @@ export function parseMatchPage(
   json: Uint8Array,
   levels: number,
   check: ValueCheck,
-  isOverBudget: () => boolean,
+  isOverBudget = (): boolean => false,
 ): MatchPage {
   const text = new JsonText(json, LEVELS_ABOVE_VALUES + levels);
   const items = text.children(memberOf(text, 0, 'items')!);

@@ -1,4 +1,4 @@
-import type { CairnError } from '../../base/errors.ts';
+import { errorOrThrow, startedWithout, type CairnError } from '../../base/errors.ts';
 import type { Revision } from '../../base/times.ts';
 import type { GroupHost } from '../../replication/groups/group-host.ts';
 import type { Reads } from '../reads/open-reads.ts';
@@ -25,9 +25,11 @@ import type {
   VersionsOptions,
   VersionsPage,
 } from '../reads/scan.ts';
-import type { Command, Done, Txn } from '../commands/command.ts';
+import type { Command, Done, Txn, UpdateOne } from '../commands/command.ts';
 import { comparedRanges } from '../commands/range-compare.ts';
 import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.ts';
+import { isUpdateOneCall, UPDATE_ONE_SPEC } from '../commands/update-one.ts';
+import type { UpdateOneCalls } from './update-one-calls.ts';
 import { hashKey, type Key } from '../commands/key.ts';
 import type { Transactions } from '../transactions/transactions.ts';
 import type { Repeat } from '../writes/discarded-writes.ts';
@@ -61,6 +63,8 @@ const ELECTION_MS = 3000;
 /** The service over this node's own groups. */
 export class NodeService implements LocalService {
   readonly nodeId: string;
+  /** The calls use the service of the whole cluster, which is built on this one. */
+  updateOneCalls: UpdateOneCalls | null = null;
   readonly #options: NodeServiceOptions;
   readonly #host: GroupHost;
   readonly #engine: Engine;
@@ -142,6 +146,7 @@ export class NodeService implements LocalService {
   }
 
   write(partition: number, command: Command, done: Done): CairnError | null {
+    if (isUpdateOneCall(command)) return this.#updateOne(partition, command, done);
     if (command.kind !== 'txn') return this.#writer.write(partition, command, done);
     const foreign = this.#foreignRevision(command);
     if (foreign !== null || isWithin(command, partition))
@@ -152,9 +157,18 @@ export class NodeService implements LocalService {
   }
 
   writeNow(partition: number, command: Command, done: Done, repeat?: Repeat): CairnError | 'later' | null {
+    if (isUpdateOneCall(command)) return 'later';
     if (command.kind === 'txn' && (isReadOnly(command) || !isWithin(command, partition))) return 'later';
     const foreign = command.kind === 'txn' ? this.#foreignRevision(command) : null;
     return foreign ?? this.#writer.writeNow(partition, command, done, repeat);
+  }
+
+  #updateOne(partition: number, call: UpdateOne, done: Done): CairnError | null {
+    if (this.updateOneCalls === null) return startedWithout('updateOne');
+    const refusal =
+      this.#host.refusalFor(this.#groups[partition]!) ?? UPDATE_ONE_SPEC.validate(call, this.#writer.limits);
+    if (refusal === null) void this.updateOneCalls.run(call).catch(errorOrThrow).then(done);
+    return refusal;
   }
 
   /** A range that a lost cluster has shown would seem unchanged if it is empty in this cluster. */

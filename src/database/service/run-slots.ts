@@ -16,7 +16,7 @@ import { invalidRequest } from '../../base/errors.ts';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.ts';
 import { SESSION_CLIENT_BYTES } from '../../encoding/codec/client-hot-codec.ts';
 import type { Random } from '../../ports/random.ts';
-import type { SessionCall } from '../commands/command.ts';
+import type { Retry, SessionCall } from '../commands/command.ts';
 import type { MatchChange, SlotOf } from './match-writes.ts';
 
 /** The records of sessions are kept an hour longer, which allows a repeated run to be slower than the first run. */
@@ -26,6 +26,15 @@ const RUN_ID = /^\d{1,16}-[0-9a-f]{16}-([0-9a-f]{8})$/;
 export function slotsOfRequest(session: SessionCall): SlotOf {
   const client = clientOf(`slot ${session.slot}`, Buffer.from(session.client, 'latin1'));
   return ({ number }) => ({ client, slot: 2 * number, sequence: session.sequence });
+}
+
+/** The slots of the steps of an `updateOne`. Each step is recorded, even if it changes nothing. */
+export function slotsOfCall(retry: Retry): (step: number) => SessionCall {
+  const [client, sequence] =
+    retry.by === 'session'
+      ? [clientOfSlot(retry), retry.sequence]
+      : [clientOf('steps', Buffer.concat([retry.fingerprint, retry.rowKey.bytes])), 1];
+  return (slot) => ({ by: 'session', client, slot, sequence, isRepeated: true });
 }
 
 export function slotsOfRun(runId: string): SlotOf {
@@ -62,6 +71,12 @@ function checksumOf({ change, origin }: RunScope): string {
     .update(JSON.stringify([change, origin]))
     .digest('hex')
     .slice(0, 8);
+}
+
+/** A client's name is random, so flipping some of its bits gives an unused name, at a fraction of the cost of a hash. */
+function clientOfSlot({ client, slot }: SessionCall): string {
+  const flipped = [0xff, slot >> 8, slot & 0xff].map((bits, i) => client.charCodeAt(i) ^ bits);
+  return String.fromCharCode(...flipped) + client.slice(flipped.length);
 }
 
 function clientOf(label: string, bytes: Uint8Array): string {

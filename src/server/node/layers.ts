@@ -25,6 +25,7 @@ import type { MirrorView } from '../../database/reads/mirror-view.ts';
 import { openReads, type Reads } from '../../database/reads/open-reads.ts';
 import { openSchemaCache, Schemas } from '../../database/schemas/schemas.ts';
 import { NodeService } from '../../database/service/node-service.ts';
+import { UpdateOneCalls } from '../../database/service/update-one-calls.ts';
 import { RoutedService } from '../../database/service/routing/routed-service.ts';
 import { ValueChecker } from '../../database/schemas/value-checker.ts';
 import { LeaderLocks } from '../../database/transactions/leader-locks.ts';
@@ -228,6 +229,7 @@ export async function openStreamLayer(
   const indexSet = (): IndexSet => schemaCache.known.indexes;
   const mirror = new Mirror({ ...context, ...below, standbys, indexSet });
   const { service } = mirror;
+  localService.updateOneCalls = new UpdateOneCalls({ ...context, service });
   const etcd = new Etcd({ ...context, ...below, service });
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));

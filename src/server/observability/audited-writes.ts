@@ -75,6 +75,8 @@ export class AuditedWrites {
   #answered(kind: Command['kind'], keys: WrittenKeys, answer: Answer): void {
     if (kind === 'etcd') {
       if (answer.txn ? hasEtcdChanges(answer.txn) : answer.isSame !== true) this.changed(answer.revision);
+    } else if (kind === 'updateOne') {
+      if (answer.succeeded === true) this.changed(answer.revision, clippedKey(answer.key));
     } else if (kind === 'deleteUnchanged') {
       for (const part of answer.results ?? [answer]) if (deletedBy(part) > 0) this.changed((part as Answer).revision);
     } else {
@@ -92,7 +94,7 @@ function mayHaveWritten(error: CairnError): boolean {
   return UNCERTAIN.has(error.code) || error.extra?.['outcome'] === 'unknown' || deletedBy(error) > 0;
 }
 
-/** The second list is for the `failure` branch of a transaction. The names of the request describe an etcd write. */
+/** The second list is for the `failure` branch of a transaction. The names of the request describe an etcd write and an `updateOne`. */
 function writtenKeysOf(command: Command): [WrittenKeys, WrittenKeys] {
   const ofOperation = (operation: TxnOperation | Extract<Command, { key: unknown }>): string | null =>
     operation.kind === 'get' ? null : clippedKey((operation.kind === 'append' ? operation.put : operation).key.bytes);
@@ -104,6 +106,7 @@ function writtenKeysOf(command: Command): [WrittenKeys, WrittenKeys] {
     case 'deleteUnchanged':
       return [command.keys.map(({ bytes }) => clippedKey(bytes)), []];
     case 'etcd':
+    case 'updateOne':
       return [[], []];
     case 'put':
     case 'patch':

@@ -60,6 +60,21 @@ test('Rule appends-have-no-gaps: a transaction across partitions appends in its 
     BROKEN,
   ));
 
+test('Rule update-one-changes-one-key: attempts that select different jobs claim one of them', () =>
+  holdsUnlike(
+    'update-one-choice-not-recorded',
+    async () => {
+      const reached = new Reached([
+        'claims answered with a job after a retry',
+        'claims answered with null',
+        'late attempts of claims',
+      ]);
+      reached.add(await busyRooms(3));
+      reached.assertAll();
+    },
+    /update-one-changes-one-key/,
+  ));
+
 test('Rule appends-have-no-gaps: appends and updates take effect once under faults and splits', async () => {
   const features = { splits: true, queries: false, backups: false };
   const { failure, reached } = await runCluster({ seed: 2, hasRooms: true, features });

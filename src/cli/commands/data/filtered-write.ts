@@ -1,13 +1,15 @@
 // `cairn patch`, `cairn update` and `cairn del` with --filter: count the matching keys, ask, and change them.
 
+import { rawUpdateOne } from '../../../client/bulk.ts';
 import { ClientError, FilteredWriteError } from '../../../client/errors.ts';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.ts';
 import { changedText, ZERO_TOTALS } from '../../../client/management/filtered-write-totals.ts';
-import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.ts';
-import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.ts';
+import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.ts';
+import { entryLine, printable, say, warn, write, writeRecord, type Terminal } from '../../terminal/output.ts';
 import { startProgress } from '../../terminal/progress.ts';
 import { confirm, requireYesOrTerminal } from '../../terminal/questions.ts';
 import { withSelection, type SelectionFlags } from './query-options.ts';
+import { printValueTable } from './value-table.ts';
 
 export interface FilterFlags {
   readonly filter?: string;
@@ -16,6 +18,8 @@ export interface FilterFlags {
   readonly runId?: string;
   readonly timeout?: number;
   readonly yes?: true;
+  readonly one?: true;
+  readonly sort?: string[];
 }
 
 type Flags = SelectionFlags & FilterFlags & { readonly ttl?: number; readonly keyBase64?: true };
@@ -34,7 +38,7 @@ export async function runFilteredWrite(
   change: Change,
   flags: Flags,
 ): Promise<void> {
-  if (flags.keyBase64) throw new UsageError('--filter cannot be combined with --key-base64; give the prefix as text');
+  requireTextPrefix(flags);
   if (!flags.dryRun) requireYesOrTerminal(terminal, flags);
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, change, flags);
@@ -79,6 +83,25 @@ export async function runFilteredWrite(
       });
     return report(terminal, result, flags);
   });
+}
+
+export async function runUpdateOne(terminal: Terminal, prefix: string, update: Buffer, flags: Flags): Promise<void> {
+  const { sort, ttl, output } = flags;
+  requireTextPrefix(flags);
+  await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
+    const given = { ...(sort && { sort }), ...(ttl !== undefined && { ttlSeconds: ttl }) };
+    const item = await rawUpdateOne(client, { prefix, filter: filter!, update, ...given });
+    if (item === null) throw new NotFoundError('key_not_found: no key matches the filter');
+    if (output === 'table') return printValueTable(terminal, [item], { showsExpiry: true });
+    return write(
+      terminal,
+      output === 'raw' ? `${Buffer.from(item.bytes).toString()}\n` : entryLine(item.keyBytes, item),
+    );
+  });
+}
+
+function requireTextPrefix({ keyBase64 }: Flags): void {
+  if (keyBase64) throw new UsageError('--filter cannot be combined with --key-base64; give the prefix as text');
 }
 
 async function countMatches(send: Send, { runId }: Flags): Promise<FilteredWriteResult> {

@@ -14,6 +14,7 @@ import { QUOTING_HINT, readAll, sourceName } from '../../input/input.ts';
 import { momentOption, resolveMoment } from '../../input/moment-option.ts';
 import { addPrintedKeyOptions, keyArgument, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.ts';
 import { positiveSeconds, wholeNumber } from '../../input/numbers.ts';
+import { repeated } from '../../input/repeated-flags.ts';
 import {
   entryLine,
   jsonObject,
@@ -132,6 +133,14 @@ ${FILTER_HELP}`,
 
 export function defineUpdate(update: Command, terminal: Terminal): void {
   update.addOption(new Option('--upsert', 'create the key if it does not exist').conflicts(['prefix', 'all']));
+  const one = new Option('--one', 'with --filter: update only the first match without asking, and print it');
+  update
+    .addOption(one.conflicts(['dryRun', 'ifUnchangedSince', 'runId', 'timeout']))
+    .option(
+      '--sort <path>',
+      'with --one: the order of the matches; --sort=-path is descending; may be repeated',
+      repeated(String),
+    );
   defineChange(update, 'update', terminal).addHelpText(
     'after',
     `
@@ -145,6 +154,7 @@ Examples:
   cairn update room:7 '{"$addToSet":{"members":"ann"},"$inc":{"stats.joins":1}}' --upsert
   cairn update cart:7 '{"$inc":{"items.$[line].count":1},"$arrayFilters":[{"line.sku":"tea"}]}'
   cairn update --prefix order: --filter '{"status":"open"}' '{"$inc":{"reminders":1}}' --dry-run
+  cairn update --one --prefix job: --filter '{"state":"ready"}' --sort due '{"$set":{"state":"running"}}'
 
 ${FILTER_HELP}`,
   );
@@ -162,14 +172,17 @@ function defineChange(command: Command, kind: ChangeKind, terminal: Terminal): C
   return command.action(async (first: string | undefined, second: string | undefined, options: ChangeOptions) => {
     const hasKey = (options.prefix ?? options.all) === undefined || second !== undefined;
     checkSelection(kind, hasKey ? first : undefined, options);
+    if (options.sort && !options.one) throw new UsageError('--sort requires --one');
+    if (options.one && hasKey) throw new UsageError('--one requires --prefix or --all instead of a key');
     if (hasKey) return runChange(terminal, kind, first!, second, options);
     if (options.filter === undefined)
       throw new UsageError(`--filter is required; pass --filter '{}' to ${kind} all JSON values`);
     const bytes = await changeBytes(terminal, kind, first, options);
-    const { runFilteredWrite } = await import('./filtered-write.ts');
+    const { runFilteredWrite, runUpdateOne } = await import('./filtered-write.ts');
     const { changeArgument } = await import('../../input/filter-argument.ts');
     // The change stands beside a filter, so it has the same relaxed syntax.
     const json = changeArgument(bytes.toString(), kind);
+    if (options.one) return runUpdateOne(terminal, options.prefix ?? '', json, options);
     return runFilteredWrite(terminal, options.prefix ?? '', { kind, json }, options);
   });
 }

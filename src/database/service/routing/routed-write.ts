@@ -6,6 +6,7 @@ import type { Command, Done, Outcome } from '../../commands/command.ts';
 import { isAbandoned, senderRefusal } from '../../commands/parts.ts';
 import { commandBytes, ownCommand } from '../../commands/command-table.ts';
 import { isAcrossPartitions } from '../../commands/txn.ts';
+import { isUpdateOneCall } from '../../commands/update-one.ts';
 import type { LocalService } from '../service.ts';
 import { ONLY_ID, RoutedCall, isPeerRefusal, isRoutingRefusal, unknownOutcome, type Refused } from './routed-call.ts';
 
@@ -26,9 +27,9 @@ export class RoutedWrite extends RoutedCall {
     this.bytes = commandBytes(command);
   }
 
-  /** A transaction across partitions may wait for seconds, and has no place in the order anyway. */
+  /** A transaction across partitions or an `updateOne` may wait for seconds, and has no place in the order anyway. */
   override get holdsLane(): boolean {
-    return this.waitsInLane && !isAcrossPartitions(this.command, this.partition);
+    return this.waitsInLane && !isAcrossPartitions(this.command, this.partition) && !isUpdateOneCall(this.command);
   }
 
   override get isWanted(): boolean {

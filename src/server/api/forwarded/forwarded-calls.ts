@@ -105,7 +105,7 @@ export class ForwardedCalls {
 
   #requestsFrom(nodeId: string, user: Principal, isChecked: boolean): UnaryRequests {
     const { access, limits } = this.#options;
-    const service = new NeverForwards(this.#options, nodeId);
+    const service = new NeverForwards(this.#options, nodeId, user);
     const rights = access === undefined ? null : rightsOf(access, user, isChecked);
     return new UnaryRequests({
       service: rights === null ? service : new GuardedCalls(service, rights),

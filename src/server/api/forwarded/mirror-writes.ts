@@ -35,6 +35,7 @@ import { PATCH } from '../operations/patch.ts';
 import { PUT } from '../operations/put.ts';
 import { DELETE_UNCHANGED } from '../operations/range-delete.ts';
 import { TXN } from '../operations/txn.ts';
+import { UPDATE_ONE } from '../operations/update-one.ts';
 import { throwIf } from '../problem.ts';
 
 /** The table of operations has `Mirror` itself, so it can't be imported here. */
@@ -45,6 +46,7 @@ const WRITES: Readonly<Record<Command['kind'], BinaryRequest<Body>>> = {
   batch: BATCH.request,
   txn: TXN.request,
   deleteUnchanged: DELETE_UNCHANGED.request,
+  updateOne: UPDATE_ONE.request,
   etcd: ETCD_WRITE.request,
 };
 

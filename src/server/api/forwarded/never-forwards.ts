@@ -1,4 +1,5 @@
 import { CairnError } from '../../../base/errors.ts';
+import type { Principal } from '../../../base/principal.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import { writeParts } from '../../../database/commands/batch.ts';
 import type { Batch, Command, Done, Outcome } from '../../../database/commands/command.ts';
@@ -38,12 +39,14 @@ export class NeverForwards implements KeyCalls {
   readonly #local: LocalService;
   readonly #map: PartitionMap;
   readonly #sender: string;
+  readonly #user: Principal;
 
-  constructor(options: NeverForwardsOptions, sender: string) {
+  constructor(options: NeverForwardsOptions, sender: string, user: Principal = '') {
     this.#options = options;
     this.#local = options.local;
     this.#map = options.map;
     this.#sender = sender;
+    this.#user = user;
   }
 
   get partitionCount(): number {
@@ -95,7 +98,9 @@ export class NeverForwards implements KeyCalls {
     const leader = this.#map.leaderOf(partition);
     if (leader?.isLocal !== true) return notLeader(partition, leader?.nodeId);
     if (!isAcrossPartitions(command, partition)) this.#options.onWrite?.(partition, this.#sender);
-    return this.#local.write(partition, command, done);
+    // Its steps go to further nodes, which need the user even if this node does not check the rights.
+    const needsUser = command.kind === 'updateOne' && this.#user !== '';
+    return this.#local.write(partition, needsUser ? { user: this.#user, ...command } : command, done);
   }
 
   async get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {

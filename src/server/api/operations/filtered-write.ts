@@ -60,7 +60,7 @@ const DELETE_MEMBERS = {
     description: 'to continue with the remaining keys, the `cursor` of the previous response',
   },
 };
-const PATCH_MEMBERS = {
+export const PATCH_MEMBERS = {
   ...DELETE_MEMBERS,
   patch: anyPatch,
   update,

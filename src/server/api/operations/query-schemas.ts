@@ -45,14 +45,16 @@ export const SELECTION: Readonly<Record<'prefix' | 'filter' | 'at' | 'index' | '
   },
 };
 
+export const SORT: Schema = {
+  ...array(path),
+  maxItems: MAX_SORT_PATHS,
+  description: 'the paths to sort by; a leading - means descending',
+};
+
 export const QUERY_BODY = object(
   {
     ...SELECTION,
-    sort: {
-      ...array(path),
-      maxItems: MAX_SORT_PATHS,
-      description: 'the paths to sort by; a leading - means descending',
-    },
+    sort: SORT,
     limit: { type: 'integer', minimum: 1, maximum: MAX_LIMIT, default: DEFAULT_LIMIT },
     fields: {
       ...array(path),

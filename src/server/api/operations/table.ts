@@ -51,6 +51,7 @@ import { DELETE_UNCHANGED, RANGE_DELETE } from './range-delete.ts';
 import { RANGE, RANGE_MORE, RANGE_STOP } from './range.ts';
 import { SCHEMAS } from './schemas.ts';
 import { TXN } from './txn.ts';
+import { UPDATE_ONE } from './update-one.ts';
 import { VERSIONS } from './versions.ts';
 import { WATCH } from './watch.ts';
 
@@ -76,6 +77,7 @@ const OPERATIONS = {
   aggregate: AGGREGATE,
   patchMany: PATCH_MANY,
   deleteMany: DELETE_MANY,
+  updateOne: UPDATE_ONE,
   indexes: INDEXES_OPERATION,
   schemas: SCHEMAS,
   watch: WATCH,

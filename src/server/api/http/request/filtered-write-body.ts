@@ -1,10 +1,12 @@
-// The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
+// The bodies of POST /query/patch, /query/delete and /query/update-one. The binary protocol carries the same JSON.
 
+import type { UpdateOneRequest } from '../../../../database/commands/command.ts';
 import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.ts';
 import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.ts';
 import type { FilterNode } from '../../../../encoding/json/filter/filter.ts';
+import { Matcher } from '../../../../encoding/json/filter/matcher.ts';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.ts';
-import { parsePatch, type PatchFormat } from '../../../../encoding/json/parse-patch.ts';
+import { parsePatch, type ParsedPatch, type PatchFormat } from '../../../../encoding/json/parse-patch.ts';
 import { pointerTo } from '../../../../encoding/json/pointer.ts';
 import { queryOf } from '../../../../encoding/json/query/parse-request.ts';
 import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.ts';
@@ -23,6 +25,7 @@ export interface FilteredWriteRequest extends FilteredWrite, RunScope {
 export const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
 const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'update', 'ttl', 'runId'];
+const UPDATE_ONE_MEMBERS = ['prefix', 'filter', 'sort', 'update', 'ttl'];
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
 const PATCH_FORMS = 'an object (a merge patch) or an array (a JSON patch)';
 const PATH_REMEDY =
@@ -40,7 +43,7 @@ export function parseFilteredWrite(
   const query = queryOf(members);
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
-  const change = kind === 'patch' ? patchChangeOf(members, patchMayBeUpdate) : { kind };
+  const change = kind === 'patch' ? patchChangeOf(members, patchMayBeUpdate).change : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
   const runId = parseRunId(members.get('runId'), { change, origin });
@@ -57,6 +60,16 @@ export function parseFilteredWrite(
     position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
   };
+}
+
+/** The request keeps `json`. */
+export function parseUpdateOne(json: Uint8Array): UpdateOneRequest {
+  const members = readRequest(json).object(UPDATE_ONE_MEMBERS);
+  const filterText = sourceOf(members.required('filter', 'Give {} to select among all JSON values'));
+  members.required('update', 'Give operators, as in {"$set":{"state":"running"}}');
+  const query = queryOf(members);
+  const { change, parsed } = patchChangeOf(members, false);
+  return { json, query, filterText, matcher: new Matcher(query.filter), change: { parsed, ...change } };
 }
 
 /** An id that was used with another patch would make the run report keys as patched that it has not patched. */
@@ -96,18 +109,21 @@ function isUnconditional(filter: FilterNode): boolean {
 }
 
 /** An invalid patch is rejected here, instead of failing for each key. */
-function patchChangeOf(members: RequestObject, patchMayBeUpdate: boolean): FilteredWrite['change'] {
+function patchChangeOf(
+  members: RequestObject,
+  patchMayBeUpdate: boolean,
+): { change: UpdateOneRequest['change']; parsed: ParsedPatch } {
   const update = members.get('update');
   if (update && members.get('patch')) throw update.refusal('expected either "patch" or "update", found both');
   const member = update ?? members.required('patch', `Give ${PATCH_FORMS}, or give operators as "update"`);
   const format = update ? 'update' : patchFormat(member, patchMayBeUpdate);
   const patch = Buffer.from(sourceOf(member), 'utf8');
-  const { isEmpty } = parsePatch(format, patch);
+  const parsed = parsePatch(format, patch);
   const ttl = members.get('ttl');
-  if (isEmpty && ttl === undefined)
+  if (parsed.isEmpty && ttl === undefined)
     throw member.wrong(`${update ? 'an update' : 'a patch'} that changes something, or a "ttl"`);
   const expiry = ttl === undefined ? null : { ttlSeconds: ttlSecondsOf(sourceOf(ttl)), expiresAtMs: 0 };
-  return { kind: 'patch', format, patch, expiry };
+  return { change: { kind: 'patch', format, patch, expiry }, parsed };
 }
 
 function patchFormat(member: Member, mayBeUpdate: boolean): PatchFormat {
