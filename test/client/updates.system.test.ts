@@ -79,6 +79,14 @@ test('array filters select elements in every way to send an update, and indexes 
   assert.match((await cairn.updateMany(dry)).failures[0]!.message, /expected a number/);
 });
 
+test('a dry run reports an update that exceeds the work budget', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('grid:1', Array(5000).fill([]));
+  const update = { $push: { '$[]': { $each: Array(5000).fill(0) } } };
+  const { failures } = await cairn.updateMany({ prefix: 'grid:', filter: {}, update, dryRun: true });
+  assert.match(failures[0]!.message, /steps of work/);
+});
+
 test('undefined in a removal is refused, and in $set it is left out as in any value', async (t) => {
   const cairn = node.client(t);
   await cairn.put('removal', { items: [{ id: 1 }] });

@@ -220,7 +220,7 @@ test('a batch reports each bad operation in its place and does the rest', async 
   const { results } = (await client.next())!.batch!;
   assert.deepEqual(
     results!.map(({ error, deleted }) => error?.code ?? deleted),
-    [false, 'invalid_json', 'invalid_request', 'invalid_key', 'invalid_request', true],
+    [false, 'invalid_json', 'invalid_request', 'invalid_key', 'precondition_failed', true],
   );
 });
 
