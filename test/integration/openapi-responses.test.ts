@@ -245,9 +245,9 @@ async function callQueries(api: Caller): Promise<void> {
     const body = { prefix, filter: {}, patch: failingPatch, dryRun };
     await api.call('patchMany', { body, status: dryRun ? 200 : 422 });
   }
-  for (const filter of [{ city: 'c1' }, { city: 'none' }])
+  for (const filter of [{}, { city: 'none' }])
     await api.call('updateOne', { body: { prefix, filter, sort: ['age'], update: { $set: { seen: true } } } });
-  await api.call('updateOne', { body: { prefix, filter: { city: 'c1' }, update: { $inc: { city: 1 } } }, status: 422 });
+  await api.call('updateOne', { body: { prefix, filter: {}, update: { $inc: { city: 1 } } }, status: 422 });
   await api.call('createIndex', { name: 'city', body: { prefix, fields: ['city'] } });
   await api.call('deleteIndex', { name: 'city' });
 }
