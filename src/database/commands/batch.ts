@@ -25,7 +25,7 @@ type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>
 const SPECS = { put: PUT_SPEC, delete: DELETE_SPEC, patch: PATCH_SPEC };
 
 function specOf({ kind }: BatchOperation): CommandSpec<BatchOperation, OperationFields> {
-  return (kind === 'put' ? PUT_SPEC : SPECS[kind]) as CommandSpec<BatchOperation, OperationFields>;
+  return kind === 'put' ? PUT_SPEC : SPECS[kind];
 }
 
 export const BATCH_SPEC: CommandSpec<Batch> = {

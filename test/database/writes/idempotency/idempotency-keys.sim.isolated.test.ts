@@ -131,7 +131,7 @@ test('Rule one-request-for-a-key: transactions and batches with other keys are r
     await world.until('other nodes lead', () => world.cluster.isWhole);
     for (const to of world.nodes.filter((each) => each !== lost)) {
       for (const key of others) {
-        const batch: Command = { kind: 'batch', operations: [putOf(PARTITIONS, key, '1') as never] };
+        const batch: Command = { kind: 'batch', operations: [putOf(PARTITIONS, key, '1')] };
         assert.equal(codeOf(await send(txnOf({ put: { [key]: 1 } }), to)), 'idempotency_key_reused');
         assert.equal(codeOf(await send(batch, to)), 'idempotency_key_reused');
         assert.equal(await world.run(world.get(to, key)), null);
@@ -160,7 +160,7 @@ function requestsFor(key: string): Command[] {
     put,
     { kind: 'patch', format: 'merge', key: put.key, patch: put.value, expiry: null, condition: null },
     deletionOf(PARTITIONS, key),
-    { kind: 'batch', operations: [put as never] },
+    { kind: 'batch', operations: [put] },
     txnOf({ put: { [key]: 1 } }),
   ];
 }
