@@ -7,6 +7,7 @@
 //
 // A query begins after all its calls have arrived, so a call gets no key only if no key has matched at that time.
 
+import { CairnError, errorOrThrow } from '../../base/errors.ts';
 import { MAX_LIMIT } from '../../encoding/json/query/request.ts';
 import { includes, filterShapeOf } from '../../encoding/json/filter/inclusion.ts';
 import type { Revision } from '../../base/times.ts';
@@ -15,11 +16,14 @@ import type { Clock } from '../../ports/clock.ts';
 import type { UpdateOne } from '../commands/command.ts';
 import { keyName } from '../commands/key.ts';
 import { isAbandoned } from '../commands/parts.ts';
+import type { QueryOptions } from '../queries/query-options.ts';
 import { parseMatchPage, type Match } from './match-page.ts';
 import type { Service } from './service.ts';
 
 /** Bounds the time for which the main thread hands out the results of one query. */
 const MAX_CALLS_OF_QUERY = 256;
+/** A query that times out before it has examined this many keys has been waiting, for example for a leader. */
+const MIN_KEYS_OF_SLOW_QUERY = 1000;
 
 /** Other calls pass over the key until the selection is disposed. */
 export interface Selected extends Disposable {
@@ -85,8 +89,18 @@ export class FirstMatches {
     // The page may still show a key whose update ends during the query.
     const takenBefore = new Set(this.#taken.get(prefix));
     const limit = Math.min(takenBefore.size + waiters.length, MAX_LIMIT);
-    const options = { caller: new SharedCaller(waiters), isAdmin: () => false, ...(user !== undefined && { user }) };
-    const json = await this.#service.query({ ...query, limit, timeoutMs: this.#timeoutMs }, options);
+    const progress: QueryOptions['progress'] = { read: null };
+    const options = {
+      caller: new SharedCaller(waiters),
+      progress,
+      isAdmin: () => false,
+      ...(user !== undefined && { user }),
+    };
+    const json = await this.#service
+      .query({ ...query, limit, timeoutMs: this.#timeoutMs }, options)
+      .catch((error: unknown) => {
+        throw searchError(errorOrThrow(error), progress.read?.json.examined ?? 0);
+      });
     const { matches, hasMore, readTimestamp } = parseMatchPage(json, 0, (text, value) => ({
       value: text.bytes.subarray(text.start(value), text.end(value)),
     }));
@@ -129,6 +143,16 @@ class SharedCaller implements Caller {
   get isOpen(): boolean {
     return this.#waiters.some(({ call }) => !isAbandoned(call));
   }
+}
+
+/** Clients retry `unavailable`, but not `query_too_slow`, whose usual remedy is a member that the call does not have. */
+function searchError(error: CairnError, examined: number): CairnError {
+  const { code, extra = {} } = error;
+  if (code !== 'query_too_slow' || typeof extra['timeoutMs'] !== 'number') return error;
+  const problem = `nothing was updated, because the search did not end within ${extra['timeoutMs']} ms`;
+  return examined < MIN_KEYS_OF_SLOW_QUERY
+    ? new CairnError('unavailable', `${problem}; retry`)
+    : new CairnError(code, `${problem}; create an index, or choose a longer prefix`, { extra });
 }
 
 function isWider(a: Waiter, b: Waiter): boolean {
