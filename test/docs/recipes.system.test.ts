@@ -363,17 +363,18 @@ test('the job of a crashed worker is due again in a minute', async (t) => {
 
 test('a rewrite changes each value once, also a value that another client writes meanwhile', async (t) => {
   const { cairn, recipes } = await start(t);
+  const expiresAt = new Date(Date.now() + 3_600_000);
   const keys = upTo(501).map((i) => `file:rewritten:${i}`);
-  await cairn.batch(keys.map((put) => ({ put, value: 1 })));
+  await cairn.batch(keys.map((put) => ({ put, value: 1, expiresAt })));
   let rival: Promise<unknown> | undefined;
   await recipes.rewrite('file:rewritten:', (value) => {
-    rival ??= cairn.put(keys[0]!, 7);
+    rival ??= cairn.put(keys[0]!, 7, { expiresAt });
     return 2 * value;
   });
   await rival;
   assert.deepEqual(
-    (await cairn.getMany(keys)).map((entry) => entry!.value),
-    [14, ...Array(500).fill(2)],
+    (await cairn.getMany(keys)).map((entry) => [entry!.value, entry!.expiresAt]),
+    [14, ...Array(500).fill(2)].map((value) => [value, expiresAt]),
   );
 });
 
