@@ -16,6 +16,9 @@ const PAGE_ROWS = [
   'import-export',
   'queries-mongodb',
   'updates-mongodb',
+  'checkout-mongodb',
+  'cart',
+  'claims',
   'engine',
   'three-nodes-http-put',
   'three-nodes-http-get',
@@ -140,6 +143,16 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['the same, all of one document', 'mongodb-update-1'],
       ['append to one of 1,000 logs, 64 in flight', 'mongodb-append-1000'],
       ['the same, all to one log', 'mongodb-append-1'],
+    ],
+  },
+  shop: {
+    heading: 'step',
+    peers: ['MongoDB'],
+    lines: [
+      ['three nodes: checkout with a gapless invoice number, 8 in flight', 'checkout-mongodb-1'],
+      ['the same with 16 partitions', 'checkout-mongodb-16'],
+      ["one node: change one of a cart's 20 lines by its SKU, 64 in flight", 'mongodb-cart'],
+      ['one node: claim the oldest job, 64 workers', 'mongodb-claims'],
     ],
   },
   queries: {
