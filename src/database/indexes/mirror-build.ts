@@ -18,6 +18,7 @@ import type { Group } from '../../replication/groups/group.ts';
 import type { Cursor } from '../../storage/lsm/cursor.ts';
 import { INDEXES, LATEST, spaceOf } from '../../storage/lsm/row-key.ts';
 import { readyFrom } from '../index-catalog/index-progress.ts';
+import { readPartitionRow } from '../writes/mirror-partition-row.ts';
 import type { Evaluation } from '../writes/step.ts';
 import { entryBytesOf, StoredRows } from '../writes/stored-rows.ts';
 import { IndexStep, MAX_STEP_BYTES, type StepOwner } from './index-steps.ts';
@@ -92,7 +93,7 @@ export class MirrorBuildStep extends IndexStep {
   readonly #page: MirrorPage;
   readonly #wholeFrom: Revision | null;
 
-  /** With `wholeFrom` no key follows the page, and the index is ready for reads from that source revision on. */
+  /** With `wholeFrom` no key follows the page, and the index is ready from that source revision at the earliest. */
   constructor(owner: StepOwner, page: MirrorPage, wholeFrom: Revision | null) {
     super(owner, page.index.id);
     this.#page = page;
@@ -121,7 +122,12 @@ export class MirrorBuildStep extends IndexStep {
       count++;
     }
     this.takenCount = count;
-    const wholeFrom = count === values.length ? this.#wholeFrom : null;
-    this.progress = wholeFrom === null ? { phase: 'building', last: values[count - 1]!.key } : readyFrom(wholeFrom);
+    if (count < values.length || this.#wholeFrom === null) {
+      this.progress = { phase: 'building', last: values[count - 1]!.key };
+      return;
+    }
+    // The steps have also left out the rows of values that an entry replaces which was not applied yet.
+    const latest = readPartitionRow(state);
+    this.progress = readyFrom(Math.max(this.#wholeFrom, latest === 'needs-fetch' ? 0 : latest.highest));
   }
 }

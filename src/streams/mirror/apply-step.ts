@@ -22,7 +22,6 @@ import type { IndexSet } from '../../database/commands/index-set.ts';
 import { hashKey, keyName, systemKey, type Key } from '../../database/commands/key.ts';
 import {
   NOT_HERE,
-  payloadOf,
   type NeedsFetch,
   type State,
   type ValueToStore,
@@ -42,6 +41,7 @@ import {
 } from '../../storage/lsm/record.ts';
 import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.ts';
 import { isWorthCleaning } from '../../database/writes/expiry-cleanup.ts';
+import { PARTITION_ROW, readPartitionRow } from '../../database/writes/mirror-partition-row.ts';
 import { Step, type Evaluation } from '../../database/writes/step.ts';
 import { openRows } from './row-list.ts';
 
@@ -83,18 +83,6 @@ const MAX_STEP_INDEX_ROWS = 2000;
 const SPARE_BYTES = 128;
 
 const reader = new RowReader();
-
-/** Its payload is the generation and the highest source revision, each u64 little endian. */
-const PARTITION_ROW = systemKey(Buffer.from('mirror'));
-
-/** Returns the partition's generation and its highest source revision. Both are 0 before the first step. */
-export function readPartitionRow(state: State): { generation: number; highest: Revision } | NeedsFetch {
-  const row = state.read(PARTITION_ROW, CLUSTER_DATA);
-  if (row === NOT_HERE) return 'needs-fetch';
-  if (row === null) return { generation: 0, highest: 0 };
-  const payload = payloadOf(row);
-  return { generation: readUint53(payload, 0), highest: readUint53(payload, 8) };
-}
 
 /** The highest source revision that a replica has applied. */
 export async function readHighestRevision(engine: Pick<Engine, 'read'>, { replicaId }: Group): Promise<Revision> {

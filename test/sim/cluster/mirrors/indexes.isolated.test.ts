@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { BuildStep } from '../../../../src/database/indexes/index-steps.ts';
 import { MirrorBuildStep, MirrorPage } from '../../../../src/database/indexes/mirror-build.ts';
+import type { Group } from '../../../../src/replication/groups/group.ts';
 import { hold, reset } from '../../../database/indexes/index-world.ts';
 import { neededRows, storedRows } from '../../../database/indexes/stored-rows.ts';
 import { COLORS } from '../../../../sim/cluster/mirrors/clients.ts';
@@ -149,6 +150,30 @@ test('a change between the look-up of a page and its step keeps its rows', async
     mock.restoreAll();
     resume!();
     await mustBeWhole(world, world.b);
+  });
+});
+
+test('an index is not read below a change that has overtaken the last step of its build', async () => {
+  await staged({ skewMs: DAY_MS }, async (world) => {
+    const at = await world.put('a/1', { color: 'red' });
+    await world.catchUp();
+    const { indexes, host, mirror } = world.b.node;
+    const highestRevision = mirror.role.highestRevision.bind(mirror.role);
+    let resume: (() => void) | null = null;
+    mock.method(mirror.role, 'highestRevision', async (group: Group) => {
+      const highest = await highestRevision(group);
+      await new Promise<void>((resolve) => (resume = resolve));
+      return highest;
+    });
+    await create(world);
+    await world.until('the last page is listed', () => resume !== null);
+    const changed = await world.put('a/1', { color: 'blue' });
+    await world.catchUp();
+    mock.restoreAll();
+    resume!();
+    await mustBeWhole(world, world.b);
+    assert.ok(at < changed - 1);
+    assert.equal(await indexes.isWhole([host.groups[0]!], indexes.known[0]!.id, changed - 1), false);
   });
 });
 
