@@ -87,6 +87,16 @@ test('concurrent callers all update a key that keeps matching', async (t) => {
   assert.deepEqual(new Set(counts), new Set(times(20, (i) => i + 1)));
 });
 
+test('more callers than matches keep to an order that their own updates change', async (t) => {
+  const [cairn, keys] = [node.client(t), times(3, (i) => `loaded:${i}`)];
+  await cairn.batch(keys.map((put) => ({ put, value: { load: 0 } })));
+  const leastLoaded = { prefix: 'loaded:', filter: {}, sort: ['load'], update: { $inc: { load: 1 } } };
+  await Promise.all(times(90, () => cairn.updateOne(leastLoaded)));
+  const loads = (await cairn.getMany<{ load: number }>(keys)).map((entry) => entry!.value.load);
+  assert.equal(loads[0]! + loads[1]! + loads[2]!, 90);
+  assert.ok(Math.min(...loads) >= 20, loads.join());
+});
+
 test('callers whose filters differ in a bound each get the first match of their own filter', async (t) => {
   const cairn = node.client(t);
   await addJobs(cairn, 'bound:', 50);
@@ -148,6 +158,8 @@ test('a request needs a filter and operators, and has no other members', async (
     { patch: {} },
   ])
     assert.equal((await post({ ...TAKE, prefix: 'none:', ...mistake })).status, 400, JSON.stringify(mistake));
+  const { body } = await post({ ...TAKE, prefix: 'none:', arrayFilters: [] });
+  assert.match(String(body!['detail']), /\$arrayFilters/);
 });
 
 test('the empty prefix selects among all keys, and a ttl applies to the updated key', async (t) => {

@@ -5,6 +5,7 @@
 // that earlier calls are still updating. Workers' filters differ in a bound such as the current time. A query therefore
 // takes the widest filter, and each call gets the first result that matches its own filter.
 //
+// A call whose matches are all being updated waits for the end of one of those updates, which may change the order.
 // A query begins after all its calls have arrived, so a call gets no key only if no key has matched at that time.
 
 import { CairnError, errorOrThrow } from '../../base/errors.ts';
@@ -33,6 +34,15 @@ export interface Selected extends Disposable {
 
 interface Waiter extends PromiseWithResolvers<Selected> {
   readonly call: UpdateOne;
+  /** The call does not search again after this time. */
+  readonly endMs: number;
+}
+
+interface Taken {
+  /** The names of the selected keys. */
+  readonly names: Set<string>;
+  /** The calls that search again when one of these keys is released. */
+  readonly blocked: Waiter[];
 }
 
 export class FirstMatches {
@@ -41,8 +51,8 @@ export class FirstMatches {
   readonly #timeoutMs: number;
   /** The calls that wait for the next query of each kind. A kind is listed for as long as its queries run. */
   readonly #waiting = new Map<string, Waiter[]>();
-  /** The names of the selected keys, by the prefix of their calls. */
-  readonly #taken = new Map<string, Set<string>>();
+  /** By the prefix of the calls. */
+  readonly #taken = new Map<string, Taken>();
 
   constructor(service: Pick<Service, 'query'>, clock: Clock, timeoutMs: number) {
     this.#service = service;
@@ -50,8 +60,8 @@ export class FirstMatches {
     this.#timeoutMs = Math.ceil(timeoutMs);
   }
 
-  select(call: UpdateOne): Promise<Selected> {
-    const waiter = { call, ...Promise.withResolvers<Selected>() };
+  select(call: UpdateOne, endMs: number): Promise<Selected> {
+    const waiter = { call, endMs, ...Promise.withResolvers<Selected>() };
     this.#enqueue(waiter, filterShapeOf(call.request.query.filter));
     return waiter.promise;
   }
@@ -87,7 +97,7 @@ export class FirstMatches {
   async #query({ request: { query, filterText }, user }: UpdateOne, waiters: readonly Waiter[]): Promise<void> {
     const { prefix } = query;
     // The page may still show a key whose update ends during the query.
-    const takenBefore = new Set(this.#taken.get(prefix));
+    const takenBefore = new Set(this.#taken.get(prefix)?.names);
     const limit = Math.min(takenBefore.size + waiters.length, MAX_LIMIT);
     const progress: QueryOptions['progress'] = { read: null };
     const options = {
@@ -104,32 +114,49 @@ export class FirstMatches {
     const { matches, hasMore, readTimestamp } = parseMatchPage(json, 0, (text, value) => ({
       value: text.bytes.subarray(text.start(value), text.end(value)),
     }));
-    const taken = takenBefore.union(this.#taken.get(prefix) ?? takenBefore);
+    const taken = takenBefore.union(this.#taken.get(prefix)?.names ?? takenBefore);
     const free = new Set(matches.filter(({ key }) => !taken.has(keyName(key))));
     for (const waiter of waiters) {
       const { request } = waiter.call;
       const matcher = request.filterText === filterText ? null : request.matcher;
       const isMatch = ({ value }: Match): boolean => matcher?.matches(value!, 0, value!.length) ?? true;
       const match = free.values().find(isMatch);
-      if (match !== undefined) free.delete(match);
-      else if (hasMore && (matcher !== null || waiter !== waiters[0])) {
-        this.#enqueue(waiter);
-        continue;
-      }
-      // A taken key is the last resort, because its update may fail or leave it matching. Its leader decides.
-      waiter.resolve(this.#take(prefix, (match ?? matches.find(isMatch))?.key ?? null, readTimestamp));
+      if (match !== undefined) {
+        free.delete(match);
+        waiter.resolve(this.#take(prefix, match.key, readTimestamp));
+      } else if (hasMore && (matcher !== null || waiter !== waiters[0])) this.#enqueue(waiter);
+      else if (matches.some(isMatch)) this.#block(waiter, matches.values().filter(isMatch));
+      else waiter.resolve({ key: null, readTimestamp, [Symbol.dispose]: () => {} });
     }
   }
 
-  #take(prefix: string, key: Uint8Array | null, readTimestamp: Revision): Selected {
-    const name = key && keyName(key);
-    if (name !== null) this.#taken.getOrInsertComputed(prefix, () => new Set()).add(name);
+  /** The call cannot take any of its `matches`. Their updates may fail or leave them matching, so it may not end either. */
+  #block(waiter: Waiter, matches: IteratorObject<Match>): void {
+    const taken = this.#taken.get(waiter.call.request.query.prefix);
+    if (taken !== undefined && matches.every(({ key }) => taken.names.has(keyName(key)))) taken.blocked.push(waiter);
+    else this.#searchAgain(waiter);
+  }
+
+  #searchAgain(waiter: Waiter): void {
+    if (this.#clock.monotonicMs() >= waiter.endMs) waiter.reject(matchesKeptTaken());
+    else this.#enqueue(waiter, filterShapeOf(waiter.call.request.query.filter));
+  }
+
+  #take(prefix: string, key: Uint8Array, readTimestamp: Revision): Selected {
+    const name = keyName(key);
+    const { names, blocked } = this.#taken.getOrInsertComputed(prefix, () => ({ names: new Set(), blocked: [] }));
+    names.add(name);
     const release = (): void => {
-      const taken = this.#taken.get(prefix);
-      if (name !== null && taken?.delete(name) === true && taken.size === 0) this.#taken.delete(prefix);
+      names.delete(name);
+      if (names.size === 0) this.#taken.delete(prefix);
+      for (const waiter of blocked.splice(0)) this.#searchAgain(waiter);
     };
     return { key, readTimestamp, [Symbol.dispose]: release };
   }
+}
+
+export function matchesKeptTaken(): CairnError {
+  return new CairnError('overloaded', 'nothing was updated, because other writes kept taking the first match; retry');
 }
 
 /** It is a class, because V8 keeps the getter of an object literal, and with it all calls, until a full collection. */

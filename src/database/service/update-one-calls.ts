@@ -20,7 +20,7 @@ import type { Answer, Outcome, UpdateOne } from '../commands/command.ts';
 import { hashKey } from '../commands/key.ts';
 import { callerGone, isAbandoned, senderRefusal, withSender } from '../commands/parts.ts';
 import { answerNotKept } from '../writes/idempotency/recorded-answer.ts';
-import { FirstMatches } from './first-matches.ts';
+import { FirstMatches, matchesKeptTaken } from './first-matches.ts';
 import { unknownOutcome } from './routing/routed-call.ts';
 import { slotsOfCall } from './run-slots.ts';
 import type { Service } from './service.ts';
@@ -67,7 +67,7 @@ export class UpdateOneCalls {
       return outcome;
     };
     do {
-      using selected = await this.#matches.select(call);
+      using selected = await this.#matches.select(call, endMs);
       const refusal = senderRefusal(call);
       if (refusal !== null) throw refusal;
       if (selected.key === null && isOnlyAttempt) return { revision: selected.readTimestamp };
@@ -77,7 +77,7 @@ export class UpdateOneCalls {
       if (answer.succeeded === true)
         return answer.found ? answer : { ...answer, found: await this.#read(call, answer) };
     } while (steps < MAX_STEPS && clock.monotonicMs() < endMs);
-    throw new CairnError('overloaded', 'nothing was updated, because other writes kept taking the first match; retry');
+    throw matchesKeptTaken();
   }
 
   /** Reads a value that is too large for a record. The key has changed, so no error may say that the call was rejected. */

@@ -26,6 +26,7 @@ export const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
 const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'update', 'ttl', 'runId'];
 const UPDATE_ONE_MEMBERS = ['prefix', 'filter', 'sort', 'update', 'ttl'];
+const UPDATE_HINTS = new Map([['arrayFilters', 'Put them into the update, as its member "$arrayFilters"']]);
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
 const PATCH_FORMS = 'an object (a merge patch) or an array (a JSON patch)';
 const PATH_REMEDY =
@@ -38,7 +39,8 @@ export function parseFilteredWrite(
   origin = '',
   patchMayBeUpdate = false,
 ): FilteredWriteRequest {
-  const members = readRequest(body).object(kind === 'patch' ? PATCH_MEMBERS : DELETE_MEMBERS);
+  const request = readRequest(body);
+  const members = kind === 'patch' ? request.object(PATCH_MEMBERS, UPDATE_HINTS) : request.object(DELETE_MEMBERS);
   const filter = members.required('filter', kind === 'patch' ? 'Give {} to patch all JSON values' : DELETE_ALL);
   const query = queryOf(members);
   // JSON.stringify turns {status: undefined} into {}.
@@ -64,7 +66,7 @@ export function parseFilteredWrite(
 
 /** The request keeps `json`. */
 export function parseUpdateOne(json: Uint8Array): UpdateOneRequest {
-  const members = readRequest(json).object(UPDATE_ONE_MEMBERS);
+  const members = readRequest(json).object(UPDATE_ONE_MEMBERS, UPDATE_HINTS);
   const filterText = sourceOf(members.required('filter', 'Give {} to select among all JSON values'));
   members.required('update', 'Give operators, as in {"$set":{"state":"running"}}');
   const query = queryOf(members);
