@@ -477,9 +477,7 @@ function adviceOn(name: string, rules: RuleSet): string | null {
   if (name === 'filter' && rules === CALL_OPTIONS.deleteRange) return 'to delete by a filter, call deleteMany';
   if (name === 'filter') return 'to write a key only if it matches, call txn with { key, filter } in `compare`';
   const needsTxn = /^if[A-Z]/.test(name) && ('put' in rules || 'delete' in rules);
-  return needsTxn
-    ? 'a batch takes only ifRevision. For other conditions on several keys, call txn with `compare`'
-    : null;
+  return needsTxn ? 'call txn with the condition in its `compare`, or batch with ifRevision' : null;
 }
 
 function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {

@@ -332,12 +332,14 @@ test('four workers run each job once', async (t) => {
   );
 });
 
-test('a new job wakes an idle worker', async (t) => {
+test('a new job wakes an idle worker, which outlives a job that fails', async (t) => {
   // Without the timer, only the watch can wake the worker.
-  const { cairn, recipes } = await start(t, CODE.replace('setInterval(wake, 5000).unref();', ''));
+  const { cairn, recipes } = await start(t, CODE.replace('setInterval(wake, 1000).unref();', ''));
   let runs = 0;
-  // Both end with an error when the client closes.
-  void Promise.allSettled([recipes.wakeWorkers(), recipes.worker(async () => void runs++)]);
+  const logged = t.mock.method(console, 'error', () => {});
+  const run = async (): Promise<void> => assert.notEqual(++runs, 2);
+  // The watch ends with an error when the client closes.
+  void Promise.allSettled([recipes.wakeWorkers(), recipes.worker(run)]);
   for (const count of [1, 2, 3]) {
     await recipes.enqueue(count);
     await until('the job has run', async () => {
@@ -346,6 +348,7 @@ test('a new job wakes an idle worker', async (t) => {
       return runs === count;
     });
   }
+  assert.equal(logged.mock.callCount(), 1);
   await cairn.deleteRange({ prefix: 'job:' });
 });
 

@@ -11,7 +11,7 @@ const PARENTHESES = /\([^()]*\)/g;
 const QUOTED_STEP = /\["(?:[^"\\]|\\.)*"\]/g;
 /** A bracket after a space is part of a name, as in `ratio [-]`. */
 const POSITION = /(?<! )\[(\d+)\]/g;
-const WILDCARD = /(?:^|\.)(?:\*\*?|\$(?:\[[^.]*\])?)(?=\.|$)|(?<! )\[[*#]?\]/g;
+const WILDCARD = /(?:^|\.)(?:\*\*?|\$(?:\[[^.]*\])?)(?=\.|$)|\$?(?<! )\[[*#]?\]/g;
 /** Matches `a.-`, `a.-1`, `a[-1]`, `a[0:2]`, `a[last]`, `a[?(...)]` and `a['b']`. Longer negative numbers are usually ids. */
 const OTHER_SELECTOR = /\.-\d{0,2}(?:\.|$)|(?<! )\[(?:(?:[-\d :*#]+|last)\]|[?'"])/;
 /** Matches `-a`, `a desc`, `a:-1` and `{a:1}`, but neither `user:1` nor `-5`. */

@@ -35,6 +35,7 @@ const VALID: readonly Valid[] = [
 /** A path, and the remedy in its refusal. */
 const REFUSED: readonly (readonly [string, string])[] = [
   ['tags[]', 'Write "tags",'],
+  ['items$[].sku', 'Write "items.sku",'],
   ['items[0].sku', 'Write "items.0.sku"'],
   ...['items[].sku', 'items[*].sku', 'items.*.sku', 'items.$.sku', 'items.$[].sku', 'items.$[i].sku'].map(
     (path) => [path, 'Write "items.sku",'] as const,

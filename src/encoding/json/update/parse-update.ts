@@ -106,7 +106,7 @@ class UpdateParser {
     this.#unusedNames.delete(name);
     const selector = name === '' ? ALL_ELEMENTS : this.#selectors.get(name);
     if (selector !== undefined) return selector;
-    const remedy = `Pass one such as {"line.sku":"tea"} for $[line], in the option arrayFilters or the member ${ARRAY_FILTERS}`;
+    const remedy = `Pass one whose paths begin with that name, such as {"line.sku":"tea"} for $[line], in the option arrayFilters or the member ${ARRAY_FILTERS}`;
     throw refusal(where, `$[${shortened(name)}] has no array filter. ${remedy}`);
   }
 
