@@ -159,8 +159,11 @@ test('each spelling of another store gets the same refusal in every call, also w
   for (const [i, [path, remedy]] of REFUSED.entries()) {
     const isRefusal = ({ message }: Error): boolean =>
       message.includes(`${JSON.stringify(path)} is not a valid path`) && message.includes(remedy);
-    for (const [use, run] of await usesOf(world, `refused${i}`, named(path)))
-      await assert.rejects(run, isRefusal, `${use} with ${path}`);
+    for (const [use, run] of await usesOf(world, `refused${i}`, named(path))) {
+      // Only an update knows selectors.
+      if (use !== 'update' || (!path.includes('.$.') && !path.includes('.$[')))
+        await assert.rejects(run, isRefusal, `${use} with ${path}`);
+    }
   }
 });
 
