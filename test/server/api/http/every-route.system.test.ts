@@ -58,7 +58,8 @@ test('every write honours Idempotency-Key and gives the same answer again, or re
   const api = await startApi(t);
   for (const [i, call] of api.calls.entries()) {
     // A deleted range is not one write: its steps are safe to repeat with a revision.
-    const isWrite = call.url.pathname.startsWith('/api/v1/kv/') && !/^(?:GET|HEAD)|get$|range\/delete$/.test(call.name);
+    const isOfKeys = /^\/api\/v1\/(?:kv\/|query\/update-one$)/.test(call.url.pathname);
+    const isWrite = isOfKeys && !/^(?:GET|HEAD)|get$|range\/delete$/.test(call.name);
     assert.equal(call.headers.includes('idempotency-key'), isWrite, `${call.name} in openapi.json`);
     const headers = { 'Idempotency-Key': `k${i}` };
     const first = await send(call, { headers });
