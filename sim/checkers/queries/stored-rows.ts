@@ -12,6 +12,7 @@ import {
   readSpace,
   SPACE_BYTES,
   spaceOf,
+  TRANSACTIONS,
   USER_DATA,
 } from '../../../src/storage/lsm/row-key.ts';
 import type { Reached } from '../../cluster/reached.ts';
@@ -46,6 +47,7 @@ async function checkReplica(node: Node, group: Group): Promise<number | null> {
   const stored = [...(await versionsIn(node, replicaId, USER_DATA)), ...(await versionsIn(node, replicaId, INDEXES))];
   const history = { [USER_DATA]: new RowHistory(), [INDEXES]: new RowHistory() };
   for (const row of stored) history[row.namespace as keyof typeof history].add(row);
+  const intents = liveIntents(await versionsIn(node, replicaId, TRANSACTIONS));
   const byKey = Map.groupBy(
     stored.filter(({ userKey }) => userKey !== undefined),
     ({ userKey }) => Buffer.from(userKey!).toString('latin1'),
@@ -56,7 +58,8 @@ async function checkReplica(node: Node, group: Group): Promise<number | null> {
     const prefix = Buffer.from(index.prefix).toString('latin1');
     const rowsOfValues = new Map<LiveRow | null, string[]>([[null, []]]);
     for (const [key, versions] of byKey) {
-      if (!key.startsWith(prefix)) continue;
+      // A snapshot may already have some rows of a later resolve. A query waits until that entry has been applied.
+      if (!key.startsWith(prefix) || intents.some((intent) => intent.includes(key))) continue;
       const rows = new Set(
         versions.flatMap((row) => (row.namespace === INDEXES && idOf(row.key) === index.id ? row.key : [])),
       );
@@ -81,6 +84,12 @@ async function checkReplica(node: Node, group: Group): Promise<number | null> {
   if (!group.isPresent || group.replicaId !== replicaId || group.appliedIndex !== appliedIndex) return null;
   if (violation !== null) throw violation;
   return count;
+}
+
+/** Returns the payloads, which contain the locked keys. The newest version of a row comes first. */
+function liveIntents(versions: readonly Row[]): string[] {
+  const newest = new Map(versions.toReversed().map(({ key, payload }) => [key, payload]));
+  return [...newest].flatMap(([key, payload]) => (key.startsWith('lock/') && payload !== null ? payload : []));
 }
 
 /** What a reader finds changes only at revisions and expiries. So one timestamp stands for all back to the last change. */
