@@ -56,9 +56,11 @@ export const MISSING_RIGHTS: ReadonlySet<string> = new Set(['forbidden', 'unauth
  */
 export class FrontDoor implements ClientCalls {
   readonly #options: FrontDoorOptions;
+  readonly #knewUsers: boolean;
 
   constructor(options: FrontDoorOptions) {
     this.#options = options;
+    this.#knewUsers = options.running.node.access.known.epoch > 0;
   }
 
   get partitionCount(): number {
@@ -157,6 +159,8 @@ export class FrontDoor implements ClientCalls {
   }
 
   #record(needs: readonly Need[], invoked: number, isRefused: boolean, epochElsewhere: number | null = null): void {
+    // A node whose disk was set back to before the first user asks for no token, and then tells its caller to reconnect.
+    if (isRefused && !this.#knewUsers) return;
     const { nodeName: node, pass, point, record } = this.#options;
     const { user, login } = pass;
     const who = { node, user, login: login?.number ?? null };
